@@ -188,7 +188,7 @@ module.exports = {
     forbid(
       'opentelemetry-in-tracing',
       "OpenTelemetry's SDK is loaded by one file, and that file only while tracing is on.",
-      { path: '^src/', pathNot: '^src/tracing/otlp-export\\.ts$' },
+      { path: '^src/', pathNot: '^src/tracing/otlp-exporter\\.ts$' },
       { path: 'node_modules/@opentelemetry/' },
     ),
     forbid(

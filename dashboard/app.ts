@@ -17,7 +17,7 @@ export class App {
   readonly signIn = signal<SignInDocument | undefined>(undefined)
 
   constructor(api: ApiClient) {
-    void this.readSignIn()
+    void this.loadSignIn()
     this.api = api
     this.documents = new LiveDocuments(api)
     setInterval(() => {
@@ -26,14 +26,16 @@ export class App {
   }
 
   /** Loads `signIn`. Older nodes don't serve sign-in.json and only support tokens. */
-  async readSignIn(): Promise<void> {
-    const read = fetch('sign-in.json').then(async (got) => (got.ok ? got.json() : undefined))
-    const told = (await read.catch(() => undefined)) as SignInDocument | undefined
-    this.signIn.value = told ?? this.signIn.value ?? { takes_tokens: true }
+  async loadSignIn(): Promise<void> {
+    const request = fetch('sign-in.json').then(async (response) =>
+      response.ok ? response.json() : undefined,
+    )
+    const signInInfo = (await request.catch(() => undefined)) as SignInDocument | undefined
+    this.signIn.value = signInInfo ?? this.signIn.value ?? { takes_tokens: true }
   }
 
   /** Signs in with a token, or signs out if `token` is empty. */
-  useToken(token: string): void {
+  setToken(token: string): void {
     this.api.setToken(token)
     this.documents.refresh()
   }
@@ -55,7 +57,7 @@ export function useMayWrite(): boolean {
 }
 
 /** The current state of a polled API response, as returned by `useDocument`. */
-export interface Shown<Document> {
+export interface DocumentState<Document> {
   /** The latest response. Undefined until the first one arrives. */
   readonly value: Document | undefined
   readonly failure: ApiFailure | undefined
@@ -64,12 +66,12 @@ export interface Shown<Document> {
 }
 
 /** Polls an API path while the component is mounted and returns the latest response. */
-export function useDocument<Document>(path: string, everyMs: number): Shown<Document> {
-  const live = useApp().documents.get<Document>(path)
-  useEffect(() => live.watch(everyMs), [live, everyMs])
+export function useDocument<Document>(path: string, intervalMs: number): DocumentState<Document> {
+  const polled = useApp().documents.get<Document>(path)
+  useEffect(() => polled.watch(intervalMs), [polled, intervalMs])
   return {
-    value: live.document.value,
-    failure: live.failure.value,
-    refresh: () => void live.refresh(),
+    value: polled.document.value,
+    failure: polled.failure.value,
+    refresh: () => void polled.refresh(),
   }
 }

@@ -10,25 +10,25 @@ export interface Route {
 type Query = Readonly<Record<string, string | undefined>>
 
 /** Builds a link to a dashboard page. Undefined and empty query parameters are omitted. */
-export function hrefOf(path: readonly string[], query: Query = {}): string {
-  const given = Object.entries(query).flatMap(([name, value]) =>
+export function buildHref(path: readonly string[], query: Query = {}): string {
+  const params = Object.entries(query).flatMap(([name, value]) =>
     value === undefined || value === '' ? [] : [[name, value]],
   )
-  const search = new URLSearchParams(given).toString()
+  const search = new URLSearchParams(params).toString()
   return `#/${path.map(encodeURIComponent).join('/')}${search === '' ? '' : `?${search}`}`
 }
 
 export function parseRoute(hash: string): Route {
   const [path = '', search = ''] = hash.replace(/^#?\/?/, '').split(/\?(.*)/s)
-  return { path: path.split('/').map(decodePart), query: new URLSearchParams(search) }
+  return { path: path.split('/').map(decodeSegment), query: new URLSearchParams(search) }
 }
 
 /** Decodes a path segment. Malformed escapes, as in a mistyped or truncated link, are kept. */
-function decodePart(part: string): string {
+function decodeSegment(segment: string): string {
   try {
-    return decodeURIComponent(part)
+    return decodeURIComponent(segment)
   } catch {
-    return part
+    return segment
   }
 }
 
@@ -49,7 +49,7 @@ export class Router {
   /** Updates query parameters without adding a history entry, since filtering isn't navigation. */
   setQuery(changes: Query): void {
     const { path, query } = this.route.peek()
-    const href = hrefOf(path, { ...Object.fromEntries(query), ...changes })
+    const href = buildHref(path, { ...Object.fromEntries(query), ...changes })
     history.replaceState(undefined, '', href)
     this.route.value = parseRoute(href)
   }

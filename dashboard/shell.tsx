@@ -1,7 +1,7 @@
 import type { ComponentType, JSX } from 'preact'
 import { useEffect } from 'preact/hooks'
 import type { ClusterDocument } from '../src/server/features/nodes/cluster-operations.ts'
-import { MayWriteContext, useApp, useDocument, type Shown } from './app.ts'
+import { MayWriteContext, useApp, useDocument, type DocumentState } from './app.ts'
 import { AgentDetail } from './pages/agent-detail.tsx'
 import { AgentsPage } from './pages/agents-page.tsx'
 import { ConfigPage } from './pages/config-page.tsx'
@@ -14,16 +14,16 @@ import { RequestsPage } from './pages/requests-page.tsx'
 import { SecurityPage } from './pages/security-page.tsx'
 import { ServicesPage } from './pages/services-page.tsx'
 import { UsagePage } from './pages/usage-page.tsx'
-import { Empty } from './parts/state.tsx'
-import { spanText } from './parts/quantities.ts'
-import { hrefOf } from './router.ts'
+import { EmptyState } from './parts/state.tsx'
+import { formatDuration } from './parts/quantities.ts'
+import { buildHref } from './router.ts'
 import { SignIn } from './sign-in.tsx'
 
 interface Page {
   readonly title: string
   readonly page: ComponentType
   /** The detail page for a single item, such as `#/endpoints/shop`. */
-  readonly item?: ComponentType
+  readonly detailPage?: ComponentType
   /** The page that links to this one. Pages with a parent don't appear in the navigation bar. */
   readonly parent?: string
 }
@@ -32,9 +32,9 @@ interface Page {
 const PAGES: Readonly<Record<string, Page>> = {
   '': { title: 'Overview', page: OverviewPage },
   nodes: { title: 'Nodes', page: NodesPage },
-  agents: { title: 'Agents', page: AgentsPage, item: AgentDetail },
+  agents: { title: 'Agents', page: AgentsPage, detailPage: AgentDetail },
   'join-keys': { title: 'Join keys', page: JoinKeysPage, parent: 'agents' },
-  endpoints: { title: 'Endpoints', page: EndpointsPage, item: EndpointPage },
+  endpoints: { title: 'Endpoints', page: EndpointsPage, detailPage: EndpointPage },
   services: { title: 'Network services', page: ServicesPage, parent: 'endpoints' },
   requests: { title: 'Requests', page: RequestsPage },
   usage: { title: 'Usage', page: UsagePage },
@@ -42,19 +42,20 @@ const PAGES: Readonly<Record<string, Page>> = {
   config: { title: 'Configuration', page: ConfigPage },
 }
 
-const LINKS = Object.entries(PAGES).filter(([, { parent }]) => parent === undefined)
-const NOT_FOUND: Page = { title: 'Not found', page: UnknownPage }
+const NAV_LINKS = Object.entries(PAGES).filter(([, { parent }]) => parent === undefined)
+const NOT_FOUND: Page = { title: 'Not found', page: NotFoundPage }
 
 /** The layout around every page: the navigation bar, sign-in, and stale-data warnings. */
 export function Shell(): JSX.Element {
   const { api, router, signIn } = useApp()
   const cluster = useDocument<ClusterDocument>('/cluster', 2_000)
   const [name = '', id] = router.route.value.path
-  const { title: kind, page, item, parent = name } = PAGES[name] ?? NOT_FOUND
-  const title = id === undefined ? kind : id
-  const CurrentPage = id === undefined ? page : (item ?? UnknownPage)
+  const { title: pageTitle, page, detailPage, parent = name } = PAGES[name] ?? NOT_FOUND
+  const title = id === undefined ? pageTitle : id
+  const CurrentPage = id === undefined ? page : (detailPage ?? NotFoundPage)
   const status = cluster.failure?.status
-  const isRefused = status === 401 || (status === 403 && signIn.value?.login?.user !== undefined)
+  const isUnauthorized =
+    status === 401 || (status === 403 && signIn.value?.login?.user !== undefined)
   // Older nodes don't report `may_write`. Show the controls anyway; the node rejects unauthorized
   // writes.
   const mayWrite = cluster.value !== undefined && cluster.value.may_write !== false
@@ -69,13 +70,17 @@ export function Shell(): JSX.Element {
   return (
     <>
       <header class="top">
-        <a class="brand" href={hrefOf([''])} aria-label="Piko, overview">
+        <a class="brand" href={buildHref([''])} aria-label="Piko, overview">
           <img src="icon.svg" alt="" width="28" height="22" />
           piko
         </a>
         <nav aria-label="Pages">
-          {LINKS.map(([path, { title: text }]) => (
-            <a key={path} href={hrefOf([path])} aria-current={path === parent ? 'page' : undefined}>
+          {NAV_LINKS.map(([path, { title: text }]) => (
+            <a
+              key={path}
+              href={buildHref([path])}
+              aria-current={path === parent ? 'page' : undefined}
+            >
               {text}
             </a>
           ))}
@@ -83,11 +88,11 @@ export function Shell(): JSX.Element {
         <Identity cluster={cluster.value} hasToken={api.token.value !== ''} />
       </header>
       <main>
-        {isRefused ? (
+        {isUnauthorized ? (
           <SignIn />
         ) : (
           <MayWriteContext.Provider value={mayWrite}>
-            <Staleness cluster={cluster} />
+            <StaleDataBanner cluster={cluster} />
             <CurrentPage />
             <WriteWarning />
           </MayWriteContext.Provider>
@@ -97,18 +102,20 @@ export function Shell(): JSX.Element {
   )
 }
 
-const READER = 'Making changes requires a token with piko.admin: write, or the claims in admin.login.write.'
-const OPEN_PORT = 'Making changes requires admin.auth, or a direct request to an admin port bound to loopback.'
+const READ_ONLY_TOKEN_HINT =
+  'Making changes requires a token with piko.admin: write, or the claims in admin.login.write.'
+const NO_AUTH_HINT =
+  'Making changes requires admin.auth, or a direct request to an admin port bound to loopback.'
 
 /** Shows the node's version, the signed-in user and the sign-out link. */
 function Identity(props: { cluster: ClusterDocument | undefined; hasToken: boolean }) {
   const app = useApp()
   const login = app.signIn.value?.login
-  const isOpen = login === undefined && app.signIn.value?.takes_tokens === false
+  const isAuthDisabled = login === undefined && app.signIn.value?.takes_tokens === false
   return (
     <div class="identity">
       {props.cluster?.may_write === false && (
-        <span class="tag" title={isOpen ? OPEN_PORT : READER}>
+        <span class="tag" title={isAuthDisabled ? NO_AUTH_HINT : READ_ONLY_TOKEN_HINT}>
           Read-only
         </span>
       )}
@@ -122,7 +129,7 @@ function Identity(props: { cluster: ClusterDocument | undefined; hasToken: boole
         </>
       )}
       {props.hasToken && (
-        <button type="button" class="link" onClick={() => app.useToken('')}>
+        <button type="button" class="link" onClick={() => app.setToken('')}>
           Sign out
         </button>
       )}
@@ -131,7 +138,7 @@ function Identity(props: { cluster: ClusterDocument | undefined; hasToken: boole
 }
 
 /** Shows a banner when polling fails, with the age of the data on the page. */
-function Staleness({ cluster: { failure } }: { cluster: Shown<ClusterDocument> }) {
+function StaleDataBanner({ cluster: { failure } }: { cluster: DocumentState<ClusterDocument> }) {
   const { documents, nowMs } = useApp()
   const { receivedAtMs } = documents.get('/cluster')
   if (failure === undefined) return null
@@ -140,17 +147,17 @@ function Staleness({ cluster: { failure } }: { cluster: Shown<ClusterDocument> }
   return (
     <p class="banner" role="alert">
       <strong>{failure.status === 0 ? 'The node is not responding.' : failure.message}</strong>{' '}
-      {receivedAtMs > 0 && `Showing data from ${spanText(ageMs)} ago.`}
+      {receivedAtMs > 0 && `Showing data from ${formatDuration(ageMs)} ago.`}
     </p>
   )
 }
 
 /** Warns if the operator's last write was not persisted or has not reached every node. */
 function WriteWarning(): JSX.Element | null {
-  const { written } = useApp().api
-  const { durable = true, missing_nodes: missing = [], warnings = [] } = written.value ?? {}
+  const { lastWrite } = useApp().api
+  const { durable = true, missing_nodes: missing = [], warnings = [] } = lastWrite.value ?? {}
   if (durable && missing.length === 0 && warnings.length === 0) return null
-  const each = missing.map(({ id, error }) => `${id} (${error})`).join(', ')
+  const nodeList = missing.map(({ id, error }) => `${id} (${error})`).join(', ')
   return (
     <div class="notice row pinned" role="alert">
       <div>
@@ -160,31 +167,31 @@ function WriteWarning(): JSX.Element | null {
             nodes stop. Check <code>state_dir</code>.
           </p>
         )}
-        {each !== '' && <p>These nodes do not enforce your last change yet: {each}.</p>}
+        {nodeList !== '' && <p>These nodes do not enforce your last change yet: {nodeList}.</p>}
         {warnings.map((warning) => (
           <p key={warning}>Your last change was applied, but {warning}.</p>
         ))}
       </div>
-      <button type="button" onClick={() => (written.value = undefined)}>
+      <button type="button" onClick={() => (lastWrite.value = undefined)}>
         Dismiss
       </button>
     </div>
   )
 }
 
-function UnknownPage(): JSX.Element {
+function NotFoundPage(): JSX.Element {
   return (
-    <Empty title="Page not found.">
+    <EmptyState title="Page not found.">
       <p>
-        <a href={hrefOf([''])}>Go to the overview</a>
+        <a href={buildHref([''])}>Go to the overview</a>
       </p>
-    </Empty>
+    </EmptyState>
   )
 }
 
 /** Makes the `/` key focus the search box. Returns a function that removes the shortcut. */
 function focusSearchOnSlash(): () => void {
-  const press = (event: KeyboardEvent): void => {
+  const onKeyDown = (event: KeyboardEvent): void => {
     const isTyping = event.target instanceof HTMLElement && event.target.matches('input, select')
     if (event.key !== '/' || isTyping || event.ctrlKey || event.metaKey) return
     const search = document.querySelector<HTMLInputElement>('input[type=search]')
@@ -192,6 +199,6 @@ function focusSearchOnSlash(): () => void {
     event.preventDefault()
     search.select()
   }
-  document.addEventListener('keydown', press)
-  return () => document.removeEventListener('keydown', press)
+  document.addEventListener('keydown', onKeyDown)
+  return () => document.removeEventListener('keydown', onKeyDown)
 }

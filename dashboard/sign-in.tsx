@@ -2,13 +2,13 @@ import type { JSX, TargetedSubmitEvent } from 'preact'
 import { useEffect } from 'preact/hooks'
 import type { LoginDocument } from '../src/server/admin/admin-login.ts'
 import { useApp, useDocument } from './app.ts'
-import { sentence } from './parts/state.tsx'
+import { toSentence } from './parts/state.tsx'
 
 /** The sign-in page. Offers single sign-on, a token form or both, as the admin port allows. */
 export function SignIn(): JSX.Element | null {
   const app = useApp()
   // The session may have expired since the page was loaded.
-  useEffect(() => void app.readSignIn(), [app])
+  useEffect(() => void app.loadSignIn(), [app])
   if (app.signIn.value === undefined) return null
   const { login, takes_tokens: takesTokens } = app.signIn.value
   return (
@@ -24,14 +24,15 @@ function Login({ login }: { login: LoginDocument }): JSX.Element {
   if (login.user !== undefined) {
     return (
       <p class="notice" role="alert">
-        You are signed in as {login.user}, but lack the claims required by <code>admin.login.read</code>.
+        You are signed in as {login.user}, but lack the claims required by{' '}
+        <code>admin.login.read</code>.
       </p>
     )
   }
-  const begin = (): void =>
+  const startLogin = (): void =>
     location.assign(`${login.login_url}?page=${encodeURIComponent(location.hash.slice(1))}`)
   return (
-    <button type="button" class="strong" onClick={begin}>
+    <button type="button" class="strong" onClick={startLogin}>
       Continue with single sign-on
     </button>
   )
@@ -40,11 +41,11 @@ function Login({ login }: { login: LoginDocument }): JSX.Element {
 function TokenForm(): JSX.Element {
   const app = useApp()
   const { failure } = useDocument('/cluster', 2_000)
-  const wasRefused = app.api.token.value !== ''
+  const wasRejected = app.api.token.value !== ''
   const submit = (event: TargetedSubmitEvent<HTMLFormElement>): void => {
     event.preventDefault()
     const token = new FormData(event.currentTarget).get('token')
-    app.useToken(typeof token === 'string' ? token.trim() : '')
+    app.setToken(typeof token === 'string' ? token.trim() : '')
   }
   return (
     <form onSubmit={submit}>
@@ -62,9 +63,9 @@ function TokenForm(): JSX.Element {
         required
         ref={(input) => input?.focus()}
       />
-      {wasRefused && (
+      {wasRejected && (
         <p class="notice" role="alert">
-          {sentence(`The node rejected the token: ${failure?.message ?? ''}`)}
+          {toSentence(`The node rejected the token: ${failure?.message ?? ''}`)}
         </p>
       )}
       <button type="submit" class="strong">

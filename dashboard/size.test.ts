@@ -3,9 +3,12 @@ import { buildPages } from '../scripts/build-pages.ts'
 
 const BYTES_MAX = 60_000
 
-test.each(['dashboard', 'agent'] as const)('%s: the gzipped files total less than 60 KB', async (name) => {
-  const { pages } = await buildPages()
-  const files = pages[name]
-  const sizes = Object.values(files).map(({ gzip }) => Buffer.from(gzip, 'base64').length)
-  expect(sizes.reduce((sum, size) => sum + size, 0)).toBeLessThan(BYTES_MAX)
-})
+test.each(['dashboard', 'agent'] as const)(
+  '%s: the gzipped files total less than 60 KB',
+  async (name) => {
+    const { pages } = await buildPages()
+    const files = pages[name]
+    const sizes = Object.values(files).map(({ gzip }) => Buffer.from(gzip, 'base64').length)
+    expect(sizes.reduce((sum, size) => sum + size, 0)).toBeLessThan(BYTES_MAX)
+  },
+)

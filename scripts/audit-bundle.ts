@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { bundledPackages, packageFolders } from './release/sbom.ts'
+import { listBundledPackages, findPackageDirectories } from './release/sbom.ts'
 
 /**
  * Runs `npm audit` on the packages in the bundle, and exits with its status. Arguments are passed
@@ -12,8 +12,8 @@ import { bundledPackages, packageFolders } from './release/sbom.ts'
 const OUT = 'build/audit'
 
 const inputs = JSON.parse(readFileSync('build/piko.inputs.json', 'utf8')) as string[]
-const directories = packageFolders(inputs)
-const bundled = bundledPackages(inputs)
+const directories = findPackageDirectories(inputs)
+const bundled = listBundledPackages(inputs)
 if (bundled.length === 0) throw new Error('build/piko.inputs.json lists no packages')
 
 // Keyed by install path, so that two versions of one package are both audited.

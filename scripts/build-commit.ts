@@ -5,13 +5,13 @@ import { execFileSync } from 'node:child_process'
  * tracked files are modified. `PIKO_COMMIT` overrides it for builds without a git repository, such
  * as image builds. Returns undefined if neither is available.
  */
-export function buildCommit(): string | undefined {
-  const { PIKO_COMMIT: named = '' } = process.env
-  if (named !== '') return named
+export function getBuildCommit(): string | undefined {
+  const { PIKO_COMMIT: override = '' } = process.env
+  if (override !== '') return override
   try {
     const commit = git('rev-parse', '--short=12', 'HEAD')
-    const isChanged = git('status', '--porcelain', '--untracked-files=no') !== ''
-    return isChanged ? `${commit}-changed` : commit
+    const isDirty = git('status', '--porcelain', '--untracked-files=no') !== ''
+    return isDirty ? `${commit}-changed` : commit
   } catch {
     return undefined
   }

@@ -6,7 +6,7 @@ import { build } from 'esbuild'
 import type { BuiltPages, PageFiles } from '../src/built-pages.ts'
 import type { StaticFile } from '../src/net/http/static-pages.ts'
 
-const TYPES: Readonly<Record<string, string>> = {
+const CONTENT_TYPES: Readonly<Record<string, string>> = {
   '.html': 'text/html; charset=utf-8',
   '.js': 'text/javascript; charset=utf-8',
   '.css': 'text/css; charset=utf-8',
@@ -14,7 +14,7 @@ const TYPES: Readonly<Record<string, string>> = {
 }
 
 /** The entry point of each web UI. */
-const PROGRAMS: Readonly<Record<keyof BuiltPages, string>> = {
+const ENTRY_POINTS: Readonly<Record<keyof BuiltPages, string>> = {
   dashboard: 'dashboard/main.tsx',
   agent: 'dashboard/agent/main.tsx',
 }
@@ -27,17 +27,17 @@ export interface PagesBuild {
 
 /** Bundles the dashboard and the agent's web UI. The output is reproducible. */
 export async function buildPages(): Promise<PagesBuild> {
-  const dashboard = await buildPage(PROGRAMS.dashboard)
-  const agent = await buildPage(PROGRAMS.agent)
+  const dashboard = await buildPage(ENTRY_POINTS.dashboard)
+  const agent = await buildPage(ENTRY_POINTS.agent)
   return {
     pages: { dashboard: dashboard.files, agent: agent.files },
     inputs: [...new Set([...dashboard.inputs, ...agent.inputs])],
   }
 }
 
-async function buildPage(program: string): Promise<{ files: PageFiles; inputs: string[] }> {
+async function buildPage(entryPoint: string): Promise<{ files: PageFiles; inputs: string[] }> {
   const { outputFiles, metafile } = await build({
-    entryPoints: { app: program, style: 'dashboard/style.css' },
+    entryPoints: { app: entryPoint, style: 'dashboard/style.css' },
     outdir: 'dashboard',
     entryNames: '[name]-[hash]',
     bundle: true,
@@ -52,24 +52,25 @@ async function buildPage(program: string): Promise<{ files: PageFiles; inputs: s
     metafile: true,
   })
   const bundled = outputFiles.map(({ path, contents }) => [basename(path), contents] as const)
-  const nameOf = (type: string) => bundled.find(([name]) => name.endsWith(type))?.[0] ?? ''
+  const findOutputName = (extension: string) =>
+    bundled.find(([name]) => name.endsWith(extension))?.[0] ?? ''
   const page = readFileSync('dashboard/index.html', 'utf8')
-    .replace('main.tsx', nameOf('.js'))
-    .replace('style.css', nameOf('.css'))
+    .replace('main.tsx', findOutputName('.js'))
+    .replace('style.css', findOutputName('.css'))
   const files = [
     ['index.html', Buffer.from(page)] as const,
     ...bundled,
     ['icon.svg', readFileSync('dashboard/icon.svg')] as const,
   ]
   return {
-    files: Object.fromEntries(files.map(([name, content]) => [name, pageFile(name, content)])),
+    files: Object.fromEntries(files.map(([name, content]) => [name, toStaticFile(name, content)])),
     inputs: Object.keys(metafile.inputs),
   }
 }
 
-function pageFile(name: string, content: Uint8Array): StaticFile {
+function toStaticFile(name: string, content: Uint8Array): StaticFile {
   return {
-    contentType: TYPES[extname(name)] ?? 'application/octet-stream',
+    contentType: CONTENT_TYPES[extname(name)] ?? 'application/octet-stream',
     hash: createHash('sha256').update(content).digest('base64url').slice(0, 16),
     gzip: gzipSync(content, { level: 9 }).toString('base64'),
   }

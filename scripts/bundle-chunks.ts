@@ -44,8 +44,8 @@ export function joinChunks(files: readonly OutputFile[], { outputs }: Metafile):
   const lines = [SHEBANG, "(function program() {'use strict';", 'const chunks = new Map([']
   for (const [path, output] of Object.entries(outputs)) {
     const name = basename(path)
-    const file = files.find((each) => basename(each.path) === name) as OutputFile
-    const code = inAscii(functionBody(file.text, output))
+    const file = files.find((item) => basename(item.path) === name) as OutputFile
+    const code = escapeNonAscii(toFunctionBody(file.text, output))
     lines.push(`["./${name}",[${lines.length + 1},`)
     lines.push(...`()=>{//${code.replaceAll('\n', '\n//')}`.split('\n'), '}]],')
   }
@@ -71,20 +71,29 @@ const GLOBALS = ['Buffer', 'performance']
  * imported name. There are thus no live bindings: an exported variable must have its final value
  * once its chunk has run.
  */
-function functionBody(module: string, { imports }: Metafile['outputs'][string]): string {
-  assert(!/\b__esm\b/.test(module), 'an ES module must not be loaded with require, because its exports would be set too late')
+function toFunctionBody(module: string, { imports }: Metafile['outputs'][string]): string {
+  assert(
+    !/\b__esm\b/.test(module),
+    'an ES module must not be loaded with require, because its exports would be set too late',
+  )
   const code = module.replace(/^#!.*\n/, '').trimEnd()
   const statements = imports.filter(({ kind }) => kind === 'import-statement')
-  const found = code.match(IMPORT) ?? []
-  assert(found.length === statements.length, 'the import pattern must match exactly the import statements')
+  const matches = code.match(IMPORT) ?? []
+  assert(
+    matches.length === statements.length,
+    'the import pattern must match exactly the import statements',
+  )
   const body = code
-    .replace(IMPORT, (_all, main?: string, names?: string, path?: string) => {
-      const bound = [main, names?.replaceAll(' as ', ':')].filter((each) => each !== undefined)
-      if (bound.length === 0) return `require(${path});`
-      return bound.map((binding) => `const ${binding}=require(${path});`).join('')
+    .replace(IMPORT, (_all, defaultBinding?: string, names?: string, path?: string) => {
+      const bindings = [defaultBinding, names?.replaceAll(' as ', ':')].filter(
+        (item) => item !== undefined,
+      )
+      if (bindings.length === 0) return `require(${path});`
+      return bindings.map((binding) => `const ${binding}=require(${path});`).join('')
     })
-    .replace(EXPORT, (_all, names?: string, main?: string) => {
-      return `return{${names?.replaceAll(/([\w$]+) as ([\w$]+)/g, '$2:$1') ?? `default:${main}`}}`
+    .replace(EXPORT, (_all, names?: string, defaultBinding?: string) => {
+      const properties = names?.replaceAll(/([\w$]+) as ([\w$]+)/g, '$2:$1')
+      return `return{${properties ?? `default:${defaultBinding}`}}`
     })
   const globals = GLOBALS.filter((name) => body.includes(name))
   return `"use strict";const{${globals.join()}}=globalThis;return(function(){${body}})()`
@@ -94,7 +103,7 @@ function functionBody(module: string, { imports }: Metafile['outputs'][string]):
  * Escapes non-ASCII characters, which esbuild leaves in regular expressions. A single one makes
  * Node decode the whole file on a slow path and store it with two bytes per character.
  */
-function inAscii(code: string): string {
+function escapeNonAscii(code: string): string {
   return code.replace(
     /[^\0-~]/g,
     (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`,

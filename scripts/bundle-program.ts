@@ -2,14 +2,14 @@ import { chmodSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync 
 import { join } from 'node:path'
 import { build, type Plugin, transformSync } from 'esbuild'
 import type { BuiltPages } from '../src/built-pages.ts'
-import { buildCommit } from './build-commit.ts'
+import { getBuildCommit } from './build-commit.ts'
 import { buildPages } from './build-pages.ts'
 import { joinChunks } from './bundle-chunks.ts'
-import { bundleLicences, LICENCES } from './release/licences.ts'
+import { collectBundleLicences, LICENCES_FILE } from './release/licences.ts'
 
 const FILE = 'piko.cjs'
 /** Symlinks to the bundle. `pico` exists because the earliest documentation used that name. */
-const LINKS = ['piko', 'pico'] as const
+const SYMLINKS = ['piko', 'pico'] as const
 
 /** bcrypt runs in a worker thread that is started from a source string, so it is inlined. */
 const BCRYPT = 'node_modules/bcryptjs/umd/index.js'
@@ -41,7 +41,7 @@ const LAZY_YAML: Plugin = {
  * esbuild starts a new chunk at each `import()` and moves common code into shared chunks.
  * Identifiers are not minified, so that stack traces in logs stay readable.
  */
-export async function bundleProgram(folder: string): Promise<BuiltPages> {
+export async function bundleProgram(directory: string): Promise<BuiltPages> {
   const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
   const { pages, inputs: pageInputs } = await buildPages()
   const { metafile, outputFiles } = await build({
@@ -65,7 +65,7 @@ export async function bundleProgram(folder: string): Promise<BuiltPages> {
     legalComments: 'none',
     // Define only strings. esbuild would turn an object into a module that every file imports.
     define: {
-      PIKO_BUILD: JSON.stringify(JSON.stringify({ version, commit: buildCommit() })),
+      PIKO_BUILD: JSON.stringify(JSON.stringify({ version, commit: getBuildCommit() })),
       PIKO_PAGES: JSON.stringify(JSON.stringify(pages)),
       PIKO_BCRYPT: JSON.stringify(transformSync(readFileSync(BCRYPT), { minify: true }).code),
       'import.meta.url': '""',
@@ -73,17 +73,17 @@ export async function bundleProgram(folder: string): Promise<BuiltPages> {
     logLevel: 'warning',
     metafile: true,
   })
-  mkdirSync(folder, { recursive: true })
-  writeFileSync(join(folder, FILE), joinChunks(outputFiles, metafile))
-  chmodSync(join(folder, FILE), 0o755)
+  mkdirSync(directory, { recursive: true })
+  writeFileSync(join(directory, FILE), joinChunks(outputFiles, metafile))
+  chmodSync(join(directory, FILE), 0o755)
   // Save the list of bundled files, from which the release script generates the SBOM.
   const inputs = [...new Set([...Object.keys(metafile.inputs), ...pageInputs, BCRYPT])]
-  writeFileSync(join(folder, 'piko.inputs.json'), JSON.stringify(inputs))
-  writeFileSync(join(folder, LICENCES), bundleLicences(inputs))
+  writeFileSync(join(directory, 'piko.inputs.json'), JSON.stringify(inputs))
+  writeFileSync(join(directory, LICENCES_FILE), collectBundleLicences(inputs))
   // On Windows, only administrators can create symlinks.
-  for (const link of process.platform === 'win32' ? [] : LINKS) {
-    rmSync(join(folder, link), { force: true })
-    symlinkSync(FILE, join(folder, link))
+  for (const link of process.platform === 'win32' ? [] : SYMLINKS) {
+    rmSync(join(directory, link), { force: true })
+    symlinkSync(FILE, join(directory, link))
   }
   return pages
 }

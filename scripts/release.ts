@@ -10,16 +10,21 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { sha256, writeTarGz } from './release/archive.ts'
-import { buildInfo } from './release/build-info.ts'
+import { getBuildInfo } from './release/build-info.ts'
 import { buildExecutables } from './release/executables.ts'
 import { buildImage } from './release/image.ts'
 import { IMAGE_BUILDS, TARGETS } from './release/node-builds.ts'
-import { bundledPackages, cycloneDx, nodeComponent, spdx } from './release/sbom.ts'
+import {
+  listBundledPackages,
+  renderCycloneDx,
+  createNodeComponent,
+  renderSpdx,
+} from './release/sbom.ts'
 import {
   MissingToolError,
   hasTool,
-  outputOf,
-  packageVersion,
+  captureOutput,
+  readPackageVersion,
   run,
   runScript,
 } from './release/tools.ts'
@@ -43,14 +48,14 @@ await runScript(async () => {
   const bundle = 'build/piko.cjs'
   await buildExecutables(version, { bundle, work: join(work, 'executables'), out })
   copyFileSync(bundle, join(out, `piko_${version}.cjs`))
-  packagesForNpm()
+  packNpmPackages()
   buildImage({ version, bundle, work: join(work, 'image'), out, architectures: ['x64', 'arm64'] })
-  charts(version)
-  monitoring(version)
-  schemas()
-  contents(version)
-  writeFileSync(join(out, 'notes.md'), notes(version))
-  checksums()
+  packageCharts(version)
+  packageMonitoring(version)
+  copySchemas()
+  writeSboms(version)
+  writeFileSync(join(out, 'notes.md'), buildReleaseNotes(version))
+  writeChecksums()
   rmSync(work, { recursive: true, force: true })
 })
 
@@ -58,42 +63,49 @@ function checkVersion(version: string): void {
   if (!/^\d+\.\d+\.\d+(-[0-9A-Za-z.-]+)?$/.test(version)) {
     throw new MissingToolError('the version is missing or invalid; use make release VERSION=1.2.3')
   }
-  if (version !== packageVersion()) {
-    const remedy = `set it with npm version --no-git-tag-version ${version}`
-    throw new MissingToolError(`package.json has version ${packageVersion()}; ${remedy}`)
+  if (version !== readPackageVersion()) {
+    const hint = `set it with npm version --no-git-tag-version ${version}`
+    throw new MissingToolError(`package.json has version ${readPackageVersion()}; ${hint}`)
   }
 }
 
 /** Packs two npm packages: the full program and the standalone SDK. */
-function packagesForNpm(): void {
-  for (const folder of ['.', './dist/piko-client']) {
-    outputOf('npm', ['pack', folder, '--silent', '--ignore-scripts', '--pack-destination', out])
+function packNpmPackages(): void {
+  for (const directory of ['.', './dist/piko-client']) {
+    captureOutput('npm', [
+      'pack',
+      directory,
+      '--silent',
+      '--ignore-scripts',
+      '--pack-destination',
+      out,
+    ])
   }
 }
 
 /** Packages the Helm charts, setting their version to the release version. */
-function charts(version: string): void {
-  for (const name of readdirSync('deploy/helm', { withFileTypes: true })) {
-    if (!name.isDirectory() || !existsSync(join('deploy/helm', name.name, 'Chart.yaml'))) continue
-    const folder = join(work, 'charts', name.name)
-    cpSync(join('deploy/helm', name.name), folder, { recursive: true })
-    rmSync(join(folder, 'tests'), { recursive: true, force: true })
-    const file = join(folder, 'Chart.yaml')
+function packageCharts(version: string): void {
+  for (const entry of readdirSync('deploy/helm', { withFileTypes: true })) {
+    if (!entry.isDirectory() || !existsSync(join('deploy/helm', entry.name, 'Chart.yaml'))) continue
+    const directory = join(work, 'charts', entry.name)
+    cpSync(join('deploy/helm', entry.name), directory, { recursive: true })
+    rmSync(join(directory, 'tests'), { recursive: true, force: true })
+    const file = join(directory, 'Chart.yaml')
     const chart = readFileSync(file, 'utf8').replace(/^version: .*/m, `version: ${version}`)
     writeFileSync(file, chart.replace(/^appVersion: .*/m, `appVersion: "${version}"`))
-    linkRunbooks(join(folder, 'files/alerts.yaml'), version)
-    writeTarGz(join(out, `${name.name}-chart-${version}.tgz`), join(work, 'charts'), [name.name])
+    linkRunbooks(join(directory, 'files/alerts.yaml'), version)
+    writeTarGz(join(out, `${entry.name}-chart-${version}.tgz`), join(work, 'charts'), [entry.name])
   }
 }
 
 /** Packages the Grafana dashboards and alert rules, without the dashboards' TypeScript sources. */
-function monitoring(version: string): void {
+function packageMonitoring(version: string): void {
   const name = `piko-monitoring-${version}`
-  const folder = join(work, name)
+  const directory = join(work, name)
   const filter = (path: string) => !path.endsWith('.ts')
-  cpSync('deploy/monitoring', folder, { recursive: true, filter })
-  for (const file of readdirSync(join(folder, 'alerts'))) {
-    linkRunbooks(join(folder, 'alerts', file), version)
+  cpSync('deploy/monitoring', directory, { recursive: true, filter })
+  for (const file of readdirSync(join(directory, 'alerts'))) {
+    linkRunbooks(join(directory, 'alerts', file), version)
   }
   writeTarGz(join(out, `${name}.tgz`), work, [name])
 }
@@ -106,33 +118,35 @@ function linkRunbooks(file: string, version: string): void {
   writeFileSync(file, readFileSync(file, 'utf8').replaceAll('runbook_url: ', link))
 }
 
-function schemas(): void {
+function copySchemas(): void {
   for (const file of readdirSync('docs/reference')) {
     if (file.endsWith('.schema.json')) copyFileSync(join('docs/reference', file), join(out, file))
   }
 }
 
-function contents(version: string): void {
+function writeSboms(version: string): void {
   const inputs = JSON.parse(readFileSync('build/piko.inputs.json', 'utf8')) as string[]
-  const nodes = new Set([...TARGETS, ...Object.values(IMAGE_BUILDS)].map((build) => build.version))
-  const packages = bundledPackages(inputs)
-  const components = [...packages, ...[...nodes].map(nodeComponent)]
-  const { created } = buildInfo()
-  writeFileSync(join(out, 'sbom.cdx.json'), cycloneDx({ version, created, components }))
-  writeFileSync(join(out, 'sbom.spdx.json'), spdx({ version, created, components }))
+  const nodeVersions = new Set(
+    [...TARGETS, ...Object.values(IMAGE_BUILDS)].map((build) => build.version),
+  )
+  const packages = listBundledPackages(inputs)
+  const components = [...packages, ...[...nodeVersions].map(createNodeComponent)]
+  const { created } = getBuildInfo()
+  writeFileSync(join(out, 'sbom.cdx.json'), renderCycloneDx({ version, created, components }))
+  writeFileSync(join(out, 'sbom.spdx.json'), renderSpdx({ version, created, components }))
 }
 
 /** Builds the release notes from the changelog section for this version, or from `Unreleased`. */
-function notes(version: string): string {
+function buildReleaseNotes(version: string): string {
   const sections = readFileSync('CHANGELOG.md', 'utf8').split(/^(?=## )/m)
-  const found = [`[${version}]`, '[Unreleased]'].map((name) =>
+  const candidates = [`[${version}]`, '[Unreleased]'].map((name) =>
     sections.find((section) => section.startsWith(`## ${name}`)),
   )
-  const text = found.find((section) => section !== undefined) ?? ''
+  const text = candidates.find((section) => section !== undefined) ?? ''
   return `# Piko ${version}\n${text.replace(/^## .*\n/, '')}`
 }
 
-function checksums(): void {
+function writeChecksums(): void {
   const lines = readdirSync(out)
     .sort()
     .map((name) => `${sha256(readFileSync(join(out, name)))}  ${name}\n`)

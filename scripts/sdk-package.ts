@@ -7,11 +7,11 @@ import { dts } from 'rollup-plugin-dts'
  * Builds the `piko-client` package in dist/piko-client: the standalone SDK, with no dependencies,
  * as both ES modules and CommonJS. The `piko` package exports the same files.
  */
-const ENTRIES = { index: 'src/sdk/index.ts', admin: 'src/sdk/admin/index.ts' } as const
+const ENTRY_POINTS = { index: 'src/sdk/index.ts', admin: 'src/sdk/admin/index.ts' } as const
 const OUT = 'dist/piko-client'
 
 /** Shared by both entry points, so that `error instanceof PikoError` works for either's errors. */
-const ERRORS = 'src/sdk/connect/piko-error.ts'
+const ERRORS_MODULE = 'src/sdk/connect/piko-error.ts'
 
 rmSync(OUT, { recursive: true, force: true })
 for (const [format, extension] of [
@@ -27,7 +27,7 @@ for (const [format, extension] of [
     },
   }
   await build({
-    entryPoints: { ...ENTRIES, errors: ERRORS },
+    entryPoints: { ...ENTRY_POINTS, errors: ERRORS_MODULE },
     outdir: OUT,
     outExtension: { '.js': `.${extension}` },
     bundle: true,
@@ -40,23 +40,24 @@ for (const [format, extension] of [
   })
 }
 
-for (const [name, input] of Object.entries(ENTRIES)) {
+for (const [name, input] of Object.entries(ENTRY_POINTS)) {
   const types = await rollup({
     input,
     external: /^node:/,
     plugins: [dts({ compilerOptions: { stripInternal: true } })],
   })
-  for (const end of ['d.ts', 'd.cts']) await types.write({ file: `${OUT}/${name}.${end}` })
+  for (const extension of ['d.ts', 'd.cts'])
+    await types.write({ file: `${OUT}/${name}.${extension}` })
   await types.close()
 }
 
 /** Builds the conditional exports of an entry point for package.json. */
-function exportOf(name: string): object {
-  const end = (types: string, code: string) => ({
+function buildExports(name: string): object {
+  const buildCondition = (types: string, code: string) => ({
     types: `./${name}.${types}`,
     default: `./${name}.${code}`,
   })
-  return { import: end('d.ts', 'js'), require: end('d.cts', 'cjs') }
+  return { import: buildCondition('d.ts', 'js'), require: buildCondition('d.cts', 'cjs') }
 }
 
 const { version, license, engines } = JSON.parse(readFileSync('package.json', 'utf8')) as object &
@@ -70,8 +71,8 @@ const manifest = {
   main: './index.cjs',
   types: './index.d.cts',
   exports: {
-    '.': exportOf('index'),
-    './admin': exportOf('admin'),
+    '.': buildExports('index'),
+    './admin': buildExports('admin'),
     './package.json': './package.json',
   },
   engines,

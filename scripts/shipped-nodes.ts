@@ -1,4 +1,4 @@
-import { IMAGE_BUILDS, nodeBinary, TARGETS } from './release/node-builds.ts'
+import { IMAGE_BUILDS, getNodeBinary, TARGETS } from './release/node-builds.ts'
 
 /**
  * Prints the path of each distinct Node binary that ships in this platform's image and executable,
@@ -8,6 +8,6 @@ const { platform, arch } = process
 const os = platform === 'win32' ? 'win' : platform
 const executables = TARGETS.filter((target) => target.os === os && target.arch === arch)
 const images = os === 'linux' ? executables.map((target) => IMAGE_BUILDS[target.arch]) : []
-for (const path of new Set([...images, ...executables].map(nodeBinary))) {
+for (const path of new Set([...images, ...executables].map(getNodeBinary))) {
   process.stdout.write(`${path}\n`)
 }

@@ -2,17 +2,17 @@ import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { buildExecutables } from './release/executables.ts'
 import { buildImage } from './release/image.ts'
-import { outputOf, packageVersion, runScript } from './release/tools.ts'
+import { captureOutput, readPackageVersion, runScript } from './release/tools.ts'
 
 /** Builds the artefacts for `make test-deploy`: Linux executables, arm64 image and npm package. */
 const out = process.argv[2] ?? 'dist/artefacts'
 
 await runScript(async () => {
   mkdirSync(out, { recursive: true })
-  const about = { bundle: 'build/piko.cjs', work: join(out, 'work'), out }
-  for (const only of ['linux-x64', 'linux-arm64']) {
-    await buildExecutables(packageVersion(), { ...about, only })
+  const options = { bundle: 'build/piko.cjs', work: join(out, 'work'), out }
+  for (const platform of ['linux-x64', 'linux-arm64']) {
+    await buildExecutables(readPackageVersion(), { ...options, only: platform })
   }
-  buildImage({ version: packageVersion(), ...about, architectures: ['arm64'] })
-  outputOf('npm', ['pack', '--silent', '--ignore-scripts', '--pack-destination', out])
+  buildImage({ version: readPackageVersion(), ...options, architectures: ['arm64'] })
+  captureOutput('npm', ['pack', '--silent', '--ignore-scripts', '--pack-destination', out])
 })

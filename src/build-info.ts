@@ -31,7 +31,7 @@ export function buildInfo(): BuildInfo {
 }
 
 /** Formats the version for display, e.g. `0.5.0 (750e6f9ae2cd)`. */
-export function versionText(): string {
+export function formatVersion(): string {
   const { version, commit } = buildInfo()
   return commit === undefined ? version : `${version} (${commit})`
 }

@@ -20,11 +20,13 @@ declare const PIKO_PAGES: string | undefined
 
 /** Returns the web UIs. They contain no files in a source tree that has not been built. */
 export function builtPages(): BuiltPages {
-  return typeof PIKO_PAGES === 'undefined' ? pagesOfBuild() : (JSON.parse(PIKO_PAGES) as BuiltPages)
+  return typeof PIKO_PAGES === 'undefined'
+    ? readPagesFromDist()
+    : (JSON.parse(PIKO_PAGES) as BuiltPages)
 }
 
 /** Reads the UI files that the build writes to `dist`. Used when running from source. */
-function pagesOfBuild(): BuiltPages {
+function readPagesFromDist(): BuiltPages {
   try {
     const path = new URL('../dist/pages.json', import.meta.url)
     return JSON.parse(readFileSync(path, 'utf8')) as BuiltPages

@@ -35,7 +35,7 @@ async function main(): Promise<number> {
     outputClosed: streams.outputClosed,
     colors: { print: wantsColor(stdout, env), warn: wantsColor(stderr, env) },
     columns: stdout.columns,
-    rename: (title) => {
+    setTitle: (title) => {
       process.title = title
     },
   })

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
-import { CHARTS, chartFiles } from '../scripts/docs/chart-files.ts'
+import { CHARTS, generateChartFiles } from '../scripts/docs/chart-files.ts'
 import { loadConfig } from '../src/config/read/load-config.ts'
 import { serverConfig } from '../src/server/settings.ts'
 
@@ -31,7 +31,7 @@ interface PodSpec {
   readonly containers: readonly { readonly image: string; readonly securityContext: object }[]
 }
 
-test.each([...chartFiles()])('%s matches the output of npm run docs', (path, text) => {
+test.each([...generateChartFiles()])('%s matches the output of npm run docs', (path, text) => {
   expect(readFileSync(path, 'utf8')).toBe(text)
 })
 
@@ -40,32 +40,38 @@ test.each(CHARTS)('chart $name has the same version as the package', ({ name }) 
   expect(chart).toMatchObject({ version, appVersion: version })
 })
 
-test.each(CHARTS)('chart $name: every documented value has a row in the README table', ({ name }) => {
-  const values = readFileSync(`deploy/helm/${name}/values.yaml`, 'utf8')
-  const comments = values.match(/^ *# -- /gm) ?? []
-  const rows = readFileSync(`deploy/helm/${name}/README.md`, 'utf8').match(/^\| `/gm) ?? []
-  expect(rows.length).toBe(comments.length)
-})
+test.each(CHARTS)(
+  'chart $name: every documented value has a row in the README table',
+  ({ name }) => {
+    const values = readFileSync(`deploy/helm/${name}/values.yaml`, 'utf8')
+    const comments = values.match(/^ *# -- /gm) ?? []
+    const rows = readFileSync(`deploy/helm/${name}/README.md`, 'utf8').match(/^\| `/gm) ?? []
+    expect(rows.length).toBe(comments.length)
+  },
+)
 
-test.each(['piko', 'piko-agent'])('%s pods have a restricted security context and a 70 s termination grace period', (name) => {
-  const pods = manifests(name).flatMap(({ spec }) => spec?.template?.spec ?? [])
-  expect(pods).toHaveLength(1)
-  for (const pod of pods) {
-    expect(pod).toMatchObject({
-      terminationGracePeriodSeconds: 70,
-      automountServiceAccountToken: false,
-      securityContext: { runAsNonRoot: true, seccompProfile: { type: 'RuntimeDefault' } },
-    })
-    for (const { image, securityContext } of pod.containers) {
-      expect(image).toBe(`piko:${version}`)
-      expect(securityContext).toMatchObject({
-        allowPrivilegeEscalation: false,
-        readOnlyRootFilesystem: true,
-        capabilities: { drop: ['ALL'] },
+test.each(['piko', 'piko-agent'])(
+  '%s pods have a restricted security context and a 70 s termination grace period',
+  (name) => {
+    const pods = manifests(name).flatMap(({ spec }) => spec?.template?.spec ?? [])
+    expect(pods).toHaveLength(1)
+    for (const pod of pods) {
+      expect(pod).toMatchObject({
+        terminationGracePeriodSeconds: 70,
+        automountServiceAccountToken: false,
+        securityContext: { runAsNonRoot: true, seccompProfile: { type: 'RuntimeDefault' } },
       })
+      for (const { image, securityContext } of pod.containers) {
+        expect(image).toBe(`piko:${version}`)
+        expect(securityContext).toMatchObject({
+          allowPrivilegeEscalation: false,
+          readOnlyRootFilesystem: true,
+          capabilities: { drop: ['ALL'] },
+        })
+      }
     }
-  }
-})
+  },
+)
 
 test("PodMonitors drop the Prometheus Operator's endpoint label, which would shadow Piko's", () => {
   const monitors = manifests('monitoring').filter(({ kind }) => kind === 'PodMonitor')
@@ -74,12 +80,15 @@ test("PodMonitors drop the Prometheus Operator's endpoint label, which would sha
   expect(monitors).toMatchObject([monitor, monitor])
 })
 
-test.each(CHARTS)('the rendered manifests contain the current alert rules of chart $name', ({ name }) => {
-  const alerts = parse(readFileSync(`deploy/helm/${name}/files/alerts.yaml`, 'utf8')) as object
-  const rules = manifests('monitoring').filter(({ kind }) => kind === 'PrometheusRule')
-  const rendered = rules.find(({ metadata }) => metadata.name === name)?.spec
-  expect(rendered, 'run make chart').toEqual(alerts)
-})
+test.each(CHARTS)(
+  'the rendered manifests contain the current alert rules of chart $name',
+  ({ name }) => {
+    const alerts = parse(readFileSync(`deploy/helm/${name}/files/alerts.yaml`, 'utf8')) as object
+    const rules = manifests('monitoring').filter(({ kind }) => kind === 'PrometheusRule')
+    const rendered = rules.find(({ metadata }) => metadata.name === name)?.spec
+    expect(rendered, 'run make chart').toEqual(alerts)
+  },
+)
 
 test('the server configuration that the chart renders is valid', () => {
   const [text = ''] = manifests('piko').flatMap(({ data }) => data?.['server.yaml'] ?? [])

@@ -6,11 +6,11 @@ import { expect, onTestFinished, test } from 'vitest'
 import { agentConfig, agentHttpConfig } from '../src/agent/settings.ts'
 import { forwardConfig, forwardTcpConfig } from '../src/forward/settings.ts'
 import { loadConfig } from '../src/config/read/load-config.ts'
-import { leavesOf } from '../src/config/schema/section.ts'
+import { walkLeaves } from '../src/config/schema/section.ts'
 import { SecretText } from '../src/config/schema/secret-text.ts'
-import { settledValues } from '../src/config/schema/settled-values.ts'
+import { walkSettingValues } from '../src/config/schema/setting-values.ts'
 import type { Leaf, Section } from '../src/config/schema/section.ts'
-import { defaultText } from '../src/config/describe/value-text.ts'
+import { formatDefaultValue } from '../src/config/describe/value-text.ts'
 import { serverConfig } from '../src/server/settings.ts'
 
 const TLS = ['cert', 'key', 'client_cas', 'client.cert', 'client.key', 'client.root_cas'].concat([
@@ -259,13 +259,13 @@ function rowsOf(table: string): Row[] {
 
 /** Rows that `root` does not have as they are listed, and those without their flag. */
 function missing(table: string, root: Section, hasFlags = true): Row[] {
-  const leaves = new Map([...leavesOf(root)].map((leaf) => [leaf.path.join('.'), leaf]))
+  const leaves = new Map([...walkLeaves(root)].map((leaf) => [leaf.path.join('.'), leaf]))
   return rowsOf(table).filter(({ path, initial }) => {
     const leaf = leaves.get(path)
     if (leaf === undefined) return true
     const flag = path.replaceAll('_', '-')
     // A switch that is off, and a number that is 0, need not be listed.
-    const shown = defaultText(leaf.setting)
+    const shown = formatDefaultValue(leaf.setting)
     return (hasFlags && leaf.flag !== flag) || (initial !== undefined && shown !== initial)
   })
 }
@@ -372,7 +372,7 @@ function outcomes(root: Section, leaf: Leaf) {
   const valueIn = (config: unknown) =>
     comparable(
       leaf,
-      [...settledValues(root, config)].find((its) => its.path.join('.') === at)?.value,
+      [...walkSettingValues(root, config)].find((its) => its.path.join('.') === at)?.value,
     )
   const parsed = setting.node === 'field' ? setting.parse(sample, at) : { value: [sample] }
   return {
@@ -390,7 +390,7 @@ test.each([
   'each flag and YAML key of piko %s sets the corresponding setting',
   (_name, table, root) => {
     const rows = new Set(rowsOf(table).map(({ path }) => path))
-    const leaves = [...leavesOf(root)].filter(
+    const leaves = [...walkLeaves(root)].filter(
       ({ path, flag }) => flag !== undefined && rows.has(path.join('.')),
     )
     expect(leaves.length).toBeGreaterThan(8)

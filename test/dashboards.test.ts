@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import type { VariableModel } from '@grafana/grafana-foundation-sdk/dashboard'
 import { expect, test } from 'vitest'
-import { DASHBOARDS, monitoringFiles } from '../scripts/docs/monitoring-files.ts'
+import { DASHBOARDS, generateMonitoringFiles } from '../scripts/docs/monitoring-files.ts'
 import { unknownMetrics } from './support/documented-metrics.ts'
 import { panelsOf, queriesOf } from './support/dashboard-panels.ts'
 import { selectorsOf } from './support/promql.ts'
@@ -22,18 +22,21 @@ function asSent(expression: string): string {
   return expression.replaceAll('$__rate_interval', '1m').replaceAll(/\$(\w+)/g, '$1')
 }
 
-test.each([...monitoringFiles()])('%s matches the output of npm run docs', (path, text) => {
+test.each([...generateMonitoringFiles()])('%s matches the output of npm run docs', (path, text) => {
   expect(readFileSync(path, 'utf8')).toBe(text)
 })
 
-test.each(dashboards)('dashboard %s has a description, a tag, and data source, job and instance variables', (_name, dashboard) => {
-  expect(dashboard).toMatchObject({ editable: false, tags: ['piko'] })
-  expect(dashboard.description).toBeTruthy()
-  const [source, ...choices] = dashboard.templating.list ?? []
-  expect(source).toMatchObject({ name: 'datasource', label: 'Data source', query: 'prometheus' })
-  expect(choices.map(({ name }) => name)).toEqual(expect.arrayContaining(['job', 'instance']))
-  for (const choice of choices) expectChoice(choice)
-})
+test.each(dashboards)(
+  'dashboard %s has a description, a tag, and data source, job and instance variables',
+  (_name, dashboard) => {
+    expect(dashboard).toMatchObject({ editable: false, tags: ['piko'] })
+    expect(dashboard.description).toBeTruthy()
+    const [source, ...choices] = dashboard.templating.list ?? []
+    expect(source).toMatchObject({ name: 'datasource', label: 'Data source', query: 'prometheus' })
+    expect(choices.map(({ name }) => name)).toEqual(expect.arrayContaining(['job', 'instance']))
+    for (const choice of choices) expectChoice(choice)
+  },
+)
 
 function expectChoice({ query, ...choice }: VariableModel): void {
   expect(choice).toMatchObject({
@@ -75,13 +78,16 @@ test.each(dashboards)(
   },
 )
 
-test.each(expressions)('a query in panel "%s" filters by the selected job and instance: %s', (_title, expression) => {
-  for (const { metric, matchers, range, function: called } of selectorsOf(asSent(expression))) {
-    expect(matchers).toEqual(expect.arrayContaining(['job=~"job"', 'instance=~"instance"']))
-    if (metric.endsWith('_total')) expect(called).toMatch(/^(rate|irate|increase)$/)
-    if (called !== undefined) expect(range).toBe('1m')
-  }
-})
+test.each(expressions)(
+  'a query in panel "%s" filters by the selected job and instance: %s',
+  (_title, expression) => {
+    for (const { metric, matchers, range, function: called } of selectorsOf(asSent(expression))) {
+      expect(matchers).toEqual(expect.arrayContaining(['job=~"job"', 'instance=~"instance"']))
+      if (metric.endsWith('_total')) expect(called).toMatch(/^(rate|irate|increase)$/)
+      if (called !== undefined) expect(range).toBe('1m')
+    }
+  },
+)
 
 test('dashboard queries only use metrics that exist', () => {
   expect(unknownMetrics(expressions.map(([, expression]) => asSent(expression)))).toEqual([])

@@ -4,8 +4,8 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { referenceFiles } from '../scripts/docs/reference-files.ts'
-import { sdkDocuments } from '../scripts/docs/sdk-documents.ts'
+import { generateReferenceFiles } from '../scripts/docs/reference-files.ts'
+import { generateSdkTypes } from '../scripts/docs/sdk-documents.ts'
 import {
   agentConfig,
   agentHttpConfig,
@@ -20,7 +20,7 @@ import {
 } from '../src/forward/settings.ts'
 import { parseFlags } from '../src/config/read/flags.ts'
 import { configFlags, loadConfig } from '../src/config/read/load-config.ts'
-import { leavesOf } from '../src/config/schema/section.ts'
+import { walkLeaves } from '../src/config/schema/section.ts'
 import type { Section } from '../src/config/schema/section.ts'
 import { allCommands } from '../src/cli/commands.ts'
 import { findCommand } from '../src/cli/find-command.ts'
@@ -59,7 +59,7 @@ const COMMANDS = await allCommands()
 
 const allFlags = new Set(
   [configFlags, ...COMMANDS.flatMap(({ sections }) => sections)].flatMap((root) =>
-    [...leavesOf(root)].flatMap(({ flag }) => (flag === undefined ? [] : [`--${flag}`])),
+    [...walkLeaves(root)].flatMap(({ flag }) => (flag === undefined ? [] : [`--${flag}`])),
   ),
 )
 
@@ -82,13 +82,16 @@ function anchors(page: string): Set<string> {
   )
 }
 
-test.each([...sdkDocuments()])('%s matches the output of npm run docs', (path, text) => {
+test.each([...generateSdkTypes()])('%s matches the output of npm run docs', (path, text) => {
   expect(readFileSync(path, 'utf8')).toBe(text)
 })
 
-test.each([...referenceFiles()])('docs/reference/%s matches the output of npm run docs', (name, text) => {
-  expect(readFileSync(join('docs/reference', name), 'utf8')).toBe(text)
-})
+test.each([...generateReferenceFiles()])(
+  'docs/reference/%s matches the output of npm run docs',
+  (name, text) => {
+    expect(readFileSync(join('docs/reference', name), 'utf8')).toBe(text)
+  },
+)
 
 test('the docs have no broken relative links or anchors', () => {
   const broken = [...pages].flatMap(([path, page]) =>

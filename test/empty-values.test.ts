@@ -3,11 +3,11 @@ import { allCommands } from '../src/cli/commands.ts'
 import { resolvedYaml } from '../src/config/describe/resolved-yaml.ts'
 import { ConfigError } from '../src/config/diagnostics/diagnostic.ts'
 import { loadConfig } from '../src/config/read/load-config.ts'
-import { childrenOf, section } from '../src/config/schema/section.ts'
+import { getChildren, section } from '../src/config/schema/section.ts'
 import { text } from '../src/config/schema/text-fields.ts'
 import { readParameters } from '../src/server/admin/api/api.ts'
 import { ApiError } from '../src/server/admin/api/operation.ts'
-import { valueError } from '../src/server/admin/api/value-error.ts'
+import { validateValue } from '../src/server/admin/api/validate-value.ts'
 import { OPERATIONS } from '../src/server/node/features.ts'
 import { serverConfig } from '../src/server/settings.ts'
 import { runPiko } from './support/run-piko.ts'
@@ -20,7 +20,7 @@ for (const { words, sections } of COMMANDS) {
 }
 
 function collect(parent, prefix) {
-  for (const { name, setting } of childrenOf(parent)) {
+  for (const { name, setting } of getChildren(parent)) {
     if (!SETTINGS.has(setting)) SETTINGS.set(setting, prefix + name)
     if (setting.node === 'section') collect(setting, `${prefix}${name}.`)
     if (setting.node === 'items') collect(setting.of, `${prefix}${name}.`)
@@ -235,7 +235,7 @@ describe('empty values in the admin API', () => {
   }
 
   const MEMBERS = OPERATIONS.flatMap(({ id, body }) => [...membersOf(body?.json ?? {}, id)])
-  const takes = (schema, value) => valueError(schema, value, 'it') === undefined
+  const takes = (schema, value) => validateValue(schema, value, 'it') === undefined
   const EMPTY = { string: ['', ' '], array: [[], ['']], object: [{}, { a: [] }, { a: [''] }] }
 
   test('every query parameter and request body declares how empty values are treated', () => {

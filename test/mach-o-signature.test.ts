@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { withoutSignature } from '../scripts/release/mach-o-signature.ts'
+import { removeSignature } from '../scripts/release/mach-o-signature.ts'
 
 const words = (...values: number[]) => Buffer.from(Uint32Array.from(values).buffer)
 
@@ -23,13 +23,16 @@ test.each([
   [32, 100],
   [24, 100],
   [24, 0],
-])('withoutSignature: keeps a %i-byte string table and strips a %i-byte signature', (names, signed) => {
-  expect(withoutSignature(executable(names, signed))).toEqual(executable(names, 0))
-})
+])(
+  'removeSignature: keeps a %i-byte string table and strips a %i-byte signature',
+  (names, signed) => {
+    expect(removeSignature(executable(names, signed))).toEqual(executable(names, 0))
+  },
+)
 
 test.each([
   [Buffer.from('\u007FELF'), 'not a 64-bit Mach-O file'],
-  [Buffer.concat([executable(32, 100), words(0)]), 'the signature does not end __LINKEDIT'],
-])('withoutSignature: rejects a file that it would corrupt (%#)', (file, reason) => {
-  expect(() => withoutSignature(file)).toThrow(reason)
+  [Buffer.concat([executable(32, 100), words(0)]), 'the signature is not at the end of __LINKEDIT'],
+])('removeSignature: rejects a file that it would corrupt (%#)', (file, reason) => {
+  expect(() => removeSignature(file)).toThrow(reason)
 })

@@ -35,6 +35,9 @@ test('seed: a failed run prints a seed that reproduces a test, even when the tes
   expect(other.drawn).not.toBe(fresh.drawn)
 })
 
-test.each(['', 'abc', '-1', '1.5', '2147483648'])('seed: rejects the invalid PIKO_SEED "%s"', (text) => {
-  expect(() => readSeed(text)).toThrow('PIKO_SEED takes a whole number below 2147483648')
-})
+test.each(['', 'abc', '-1', '1.5', '2147483648'])(
+  'seed: rejects the invalid PIKO_SEED "%s"',
+  (text) => {
+    expect(() => readSeed(text)).toThrow('PIKO_SEED takes a whole number below 2147483648')
+  },
+)

@@ -40,7 +40,10 @@ test.each([
     commandLine: 'agent start --config.path /etc/piko/agent-%i.yaml',
     access: ['StateDirectory=piko-agent-%i'],
   },
-])('$file matches the unit that piko install generates (regenerate with vitest --update)', async (unit) => {
-  const text = unitFile({ ...unit, gracePeriodMs: 60_000 })
-  await expect(text).toMatchFileSnapshot(`../deploy/systemd/${unit.file}`)
-})
+])(
+  '$file matches the unit that piko install generates (regenerate with vitest --update)',
+  async (unit) => {
+    const text = unitFile({ ...unit, gracePeriodMs: 60_000 })
+    await expect(text).toMatchFileSnapshot(`../deploy/systemd/${unit.file}`)
+  },
+)

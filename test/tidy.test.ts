@@ -35,8 +35,9 @@ function placesOf(pattern: RegExp, only: (path: string) => boolean = () => true)
 }
 
 test('lines fit in 100 columns', () => {
-  // The formatter does not break an import of one name.
-  expect(placesOf(/^(?!import ).{101,}$/)).toEqual([])
+  // The formatter does not break an import of one name, or the first line of a test.
+  const exempt = /^import |^\s*(\w+(\.\w+(\(.*\))?)?|\]\))\(['"`].*['"`], .*=> \{$/
+  expect(placesOf(new RegExp(`^(?!${exempt.source}).{101,}$`))).toEqual([])
 })
 
 test('file names are kebab-case and not generic (utils, helpers, types)', () => {
@@ -89,8 +90,8 @@ interface LayerRule {
 const BANNED: readonly (readonly [RegExp, string])[] = [
   [/\b(TODO|FIXME|XXX|HACK)\b/, 'open an issue instead'],
   [/\bfor now\b/i, 'build the real thing'],
-  [/@ts-(ignore|nocheck)/, 'mend the type'],
-  [/(eslint|oxlint)-disable(?!-next-line .* -- \S)/, 'disable one line, and say why behind --'],
+  [/@ts-(ignore|nocheck)/, 'fix the type'],
+  [/(eslint|oxlint)-disable(?!-next-line .* -- \S)/, 'disable one line, and say why after --'],
   [/\bas any\b/, 'name the type'],
   [/^\s*(export )?(const )?enum\b/, 'use a union or `as const`'],
   [/\b(class|interface) \w+Impl\b/, 'name what it does'],

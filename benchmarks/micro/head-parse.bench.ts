@@ -34,7 +34,7 @@ const RESPONSE = [
 function parsing(
   name: string,
   text: string,
-  parse: (head: string) => { readonly fields: readonly string[] } | HttpViolation,
+  parse: (head: string) => { readonly headers: readonly string[] } | HttpViolation,
 ): Benchmark {
   const chunk = Buffer.from(text, 'latin1')
   return {
@@ -46,7 +46,7 @@ function parsing(
         const progress = reader.push(chunk)
         const head = progress.kind === 'head' ? parse(progress.text) : undefined
         if (head === undefined || head instanceof HttpViolation) return Number.NaN
-        fields += head.fields.length
+        fields += head.headers.length
         reader.reset()
       }
       return fields

@@ -39,7 +39,7 @@ const accessLog: Benchmark = {
         host: 'my-endpoint.piko.example.com',
         target: `/items/${done & 1_023}`,
         requestFields: ['Host', 'my-endpoint.piko.example.com', 'Accept', '*/*'],
-        responseFields: RESPONSE_FIELDS,
+        responseHeaders: RESPONSE_FIELDS,
         status: 200,
         durationMs: (done & 4_095) / 1_000,
         requestBytes: 120,

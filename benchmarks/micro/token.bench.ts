@@ -13,7 +13,7 @@ const verifier = new JwtVerifier({
   issuer: '',
   requireEndpoints: false,
   logger: new RecordingLogger(),
-  verified: () => {},
+  onVerified: () => {},
 })
 
 /** Clients, each with its own token. */

@@ -20,15 +20,15 @@ const REQUEST = {
   isNamedByHost: true,
   isTcp: false,
   body: 'none',
-  fields: ['Host', 'my-endpoint.piko.example.com', 'Accept', '*/*'],
+  headers: ['Host', 'my-endpoint.piko.example.com', 'Accept', '*/*'],
 } as const
 
 const OUTCOME = {
-  request: { ...REQUEST, fields: [...REQUEST.fields] },
+  request: { ...REQUEST, headers: [...REQUEST.headers] },
   routeKey: undefined,
   clientAddress: '192.0.2.7',
   status: 200,
-  responseFields: [],
+  responseHeaders: [],
   requestBytes: 0,
   responseBytes: 100,
   attempts: 1,
@@ -83,12 +83,12 @@ const atAgent: Benchmark = {
   run(count) {
     const tracer = new ServiceTracer({ collector: undefined, endpointId: 'e', service: SERVICE })
     const cause = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`
-    const fields = ['x-piko-trace', cause, ...REQUEST.fields]
-    const head = { method: 'GET', target: '/items/17', minorVersion: 1 as const, fields }
+    const headers = ['x-piko-trace', cause, ...REQUEST.headers]
+    const head = { method: 'GET', target: '/items/17', minorVersion: 1 as const, headers }
     let bytes = 0
     for (let done = 0; done < count; done += 1) {
       const trace = tracer.begin({ ...head }, false)
-      bytes += trace?.fieldsOf(head.fields).length ?? 0
+      bytes += trace?.injectHeaders(head.headers).length ?? 0
       bytes += trace?.responded({ status: 200 }).length ?? 0
     }
     return bytes

@@ -3,9 +3,9 @@ import type { JSX } from 'preact'
 import type { AgentDocument, ListenerDocument } from '../../src/agent/agent-document.ts'
 import { useDocument } from '../app.ts'
 import { DataTable, type Column } from '../parts/data-table.tsx'
-import { latencyText } from '../parts/quantities.ts'
+import { formatLatency } from '../parts/quantities.ts'
 import { RequestTable } from '../parts/request-table.tsx'
-import { Empty, State } from '../parts/state.tsx'
+import { EmptyState, StatusIndicator } from '../parts/state.tsx'
 import { PastRequestRow } from './past-request-row.tsx'
 
 /** The agent's web UI: its tunnels, the health of its services, and recent requests. */
@@ -35,11 +35,11 @@ export function AgentPage(): JSX.Element {
               caption="Endpoints"
               columns={COLUMNS}
               rows={value.listeners}
-              keyOf={({ endpoint_id: id, service }) => JSON.stringify([id, service])}
+              getRowKey={({ endpoint_id: id, service }) => JSON.stringify([id, service])}
             />
             <section>
               <h2>Recent requests</h2>
-              <Requests requests={value.requests} changed={refresh} />
+              <Requests requests={value.requests} onChange={refresh} />
             </section>
           </>
         )}
@@ -62,38 +62,38 @@ const COLUMNS: readonly Column<ListenerDocument>[] = [
     title: 'Tunnels',
     cell: ({ connected, nodes }) =>
       connected ? (
-        <State tone="good">
+        <StatusIndicator tone="good">
           {nodes.length === 0
             ? 'Connected'
-            : nodes.map(({ id, rtt_ms: rtt }) => `${id} (${latencyText(rtt)})`).join(', ')}
-        </State>
+            : nodes.map(({ id, rtt_ms: rtt }) => `${id} (${formatLatency(rtt)})`).join(', ')}
+        </StatusIndicator>
       ) : (
-        <State tone="bad">Not connected; see the agent’s log</State>
+        <StatusIndicator tone="bad">Not connected; see the agent’s log</StatusIndicator>
       ),
   },
   {
     title: 'Service',
     cell: ({ service, service_up: isUp }) => (
-      <State tone={isUp === undefined ? 'idle' : isUp ? 'good' : 'bad'}>
+      <StatusIndicator tone={isUp === undefined ? 'idle' : isUp ? 'good' : 'bad'}>
         {service}
         {isUp === false && ' is unreachable'}
-      </State>
+      </StatusIndicator>
     ),
   },
 ]
 
 interface RequestsProps {
   readonly requests: AgentDocument['requests']
-  readonly changed: () => void
+  readonly onChange: () => void
 }
 
-function Requests({ requests, changed }: RequestsProps): JSX.Element {
-  const open = useSignal<number | undefined>(undefined)
+function Requests({ requests, onChange }: RequestsProps): JSX.Element {
+  const expandedId = useSignal<number | undefined>(undefined)
   if (requests.length === 0) {
     return (
-      <Empty title="No requests yet.">
+      <EmptyState title="No requests yet.">
         <p>The agent keeps the last 100 requests and can replay them against the service.</p>
-      </Empty>
+      </EmptyState>
     )
   }
   return (
@@ -102,11 +102,13 @@ function Requests({ requests, changed }: RequestsProps): JSX.Element {
         <PastRequestRow
           key={request.id}
           request={request}
-          isOpen={open.value === request.id}
-          toggle={() => (open.value = open.value === request.id ? undefined : request.id)}
-          repeated={(id) => {
-            open.value = id
-            changed()
+          isOpen={expandedId.value === request.id}
+          onToggle={() =>
+            (expandedId.value = expandedId.value === request.id ? undefined : request.id)
+          }
+          onReplay={(id) => {
+            expandedId.value = id
+            onChange()
           }}
         />
       ))}

@@ -2,24 +2,24 @@ import type { JSX } from 'preact'
 import type { PastRequestDocument } from '../../src/agent/agent-document.ts'
 import { useApp } from '../app.ts'
 import { Action } from '../parts/action.tsx'
-import { HeaderFields } from '../parts/header-fields.tsx'
+import { HeaderList } from '../parts/header-list.tsx'
 import { RequestLine } from '../parts/request-table.tsx'
 
 interface RowProps {
   readonly request: PastRequestDocument
   readonly isOpen: boolean
-  readonly toggle: () => void
+  readonly onToggle: () => void
   /** Called after a replay, with the id of the new request. */
-  readonly repeated: (id: number) => void
+  readonly onReplay: (id: number) => void
 }
 
 /** A table row for one request. When expanded, it shows the headers and a replay button. */
-export function PastRequestRow({ request, isOpen, toggle, repeated }: RowProps): JSX.Element {
+export function PastRequestRow({ request, isOpen, onToggle, onReplay }: RowProps): JSX.Element {
   const { id, target, reason, repeats, obstacle } = request
   const { api } = useApp()
-  const repeat = async (): Promise<string> => {
+  const replay = async (): Promise<string> => {
     const result = await api.call<PastRequestDocument>('POST', `/requests/${id}/repeat`)
-    repeated(result.id)
+    onReplay(result.id)
     return `The service responded with ${result.status}.`
   }
   const notes = (
@@ -29,13 +29,19 @@ export function PastRequestRow({ request, isOpen, toggle, repeated }: RowProps):
     </>
   )
   return (
-    <RequestLine request={request} target={target} notes={notes} isOpen={isOpen} toggle={toggle}>
+    <RequestLine
+      request={request}
+      target={target}
+      notes={notes}
+      isOpen={isOpen}
+      onToggle={onToggle}
+    >
       <div class="columns">
-        <HeaderFields title="Request headers" fields={request.request_headers} />
-        <HeaderFields title="Response headers" fields={request.response_headers} />
+        <HeaderList title="Request headers" headers={request.request_headers} />
+        <HeaderList title="Response headers" headers={request.response_headers} />
       </div>
       {obstacle === undefined ? (
-        <Action label="Send again" run={repeat} />
+        <Action label="Send again" run={replay} />
       ) : (
         <p class="label">This request cannot be sent again: {obstacle}.</p>
       )}

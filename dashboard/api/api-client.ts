@@ -1,5 +1,5 @@
 import { signal } from '@preact/signals'
-import type { Written } from '../../src/server/records/record-backend.ts'
+import type { WriteResult } from '../../src/server/records/record-backend.ts'
 
 const TOKEN_KEY = 'piko-token'
 
@@ -34,9 +34,9 @@ export class ApiClient {
   /** The bearer token, or '' if there is none. */
   readonly token = signal(sessionStorage.getItem(TOKEN_KEY) ?? '')
   /** The response to the last write of a replicated record, until the operator dismisses it. */
-  readonly written = signal<Written | undefined>(undefined)
+  readonly lastWrite = signal<WriteResult | undefined>(undefined)
   /** How far the node's clock is ahead of the browser's. */
-  private clockAheadMs = 0
+  private clockSkewMs = 0
 
   /**
    * `base` is the prefix of all API paths. It is relative, so that a reverse proxy can serve the
@@ -48,7 +48,7 @@ export class ApiClient {
 
   /** The current time on the node, so that ages are correct even if the local clock is wrong. */
   get nowMs(): number {
-    return Date.now() + this.clockAheadMs
+    return Date.now() + this.clockSkewMs
   }
 
   setToken(token: string): void {
@@ -69,7 +69,7 @@ export class ApiClient {
     })
     try {
       const result = (await response.json()) as object
-      if (method !== 'GET' && 'durable' in result) this.written.value = result as Written
+      if (method !== 'GET' && 'durable' in result) this.lastWrite.value = result as WriteResult
       return result as Document
     } catch (cause) {
       throw new ApiFailure(response.status, 'the response was incomplete', { cause })
@@ -77,31 +77,35 @@ export class ApiClient {
   }
 
   /** Opens a server-sent event stream. Rejects with an ApiFailure. */
-  async open(path: string, lastEventId: string, ended: AbortSignal): Promise<Response> {
+  async openEventStream(
+    path: string,
+    lastEventId: string,
+    abortSignal: AbortSignal,
+  ): Promise<Response> {
     const headers = lastEventId === '' ? {} : { 'last-event-id': lastEventId }
-    return this.send(path, { signal: ended, headers })
+    return this.send(path, { signal: abortSignal, headers })
   }
 
   private async send(path: string, request: RequestInit): Promise<Response> {
     const headers = new Headers(request.headers)
     const token = this.token.value
     if (token !== '') headers.set('x-piko-authorization', `Bearer ${token}`)
-    const sent = fetch(`${this.base}${path}`, { ...request, headers })
-    const response = await sent.catch((cause: unknown) => {
+    const pendingResponse = fetch(`${this.base}${path}`, { ...request, headers })
+    const response = await pendingResponse.catch((cause: unknown) => {
       throw new ApiFailure(0, 'the node is not responding', { cause })
     })
     const date = Date.parse(response.headers.get('date') ?? '')
-    if (!Number.isNaN(date)) this.compareClocks(date)
+    if (!Number.isNaN(date)) this.updateClockSkew(date)
     if (response.ok) return response
-    throw new ApiFailure(response.status, await errorOf(response))
+    throw new ApiFailure(response.status, await readErrorMessage(response))
   }
 
   /**
    * Estimates the clock skew. The `Date` header has whole seconds, so skew under 2 s is ignored.
    */
-  private compareClocks(dateMs: number): void {
-    const aheadMs = dateMs + 500 - Date.now()
-    this.clockAheadMs = Math.abs(aheadMs) < 2_000 ? 0 : aheadMs
+  private updateClockSkew(dateMs: number): void {
+    const skewMs = dateMs + 500 - Date.now()
+    this.clockSkewMs = Math.abs(skewMs) < 2_000 ? 0 : skewMs
   }
 }
 
@@ -109,7 +113,7 @@ export class ApiClient {
  * Returns the `error` property of the body, or the status if there is none, as in an error page
  * from a reverse proxy.
  */
-async function errorOf(response: Response): Promise<string> {
+async function readErrorMessage(response: Response): Promise<string> {
   try {
     const { error } = (await response.json()) as { error?: unknown }
     if (typeof error === 'string') return error

@@ -3,7 +3,7 @@ import { EventParser } from '../../src/sdk/admin/event-parser.ts'
 import { ApiFailure, type ApiClient } from './api-client.ts'
 
 /** A connection that is idle for this long is dead: the node sends a keep-alive every 15 s. */
-const SILENCE_MS = 40_000
+const IDLE_TIMEOUT_MS = 40_000
 
 const RETRY_MIN_MS = 500
 const RETRY_MAX_MS = 10_000
@@ -11,7 +11,7 @@ const RETRY_MAX_MS = 10_000
 export interface FeedOptions<Data> {
   readonly api: ApiClient
   readonly path: string
-  readonly receive: (data: Data) => void
+  readonly onData: (data: Data) => void
 }
 
 /**
@@ -30,7 +30,7 @@ export class EventFeed<Data> {
 
   constructor(options: FeedOptions<Data>) {
     this.options = options
-    void this.follow()
+    void this.runReconnectLoop()
   }
 
   close(): void {
@@ -38,36 +38,36 @@ export class EventFeed<Data> {
     this.wake()
   }
 
-  private async follow(): Promise<void> {
-    let waitMs = RETRY_MIN_MS
+  private async runReconnectLoop(): Promise<void> {
+    let backoffMs = RETRY_MIN_MS
     while (!this.closed.signal.aborted) {
       const { failure, hadEvents } = await this.readConnection()
       if (this.closed.signal.aborted) return
       this.failure.value = failure
-      waitMs = hadEvents ? RETRY_MIN_MS : Math.min(waitMs * 2, RETRY_MAX_MS)
-      await this.pause(waitMs)
+      backoffMs = hadEvents ? RETRY_MIN_MS : Math.min(backoffMs * 2, RETRY_MAX_MS)
+      await this.sleep(backoffMs)
     }
   }
 
   /** Connects and reads events until the connection closes or fails. */
   private async readConnection(): Promise<{ failure: ApiFailure; hadEvents: boolean }> {
     const connection = new AbortController()
-    const cut = (): void => connection.abort()
-    this.closed.signal.addEventListener('abort', cut)
-    let silence = window.setTimeout(cut, SILENCE_MS)
+    const abort = (): void => connection.abort()
+    this.closed.signal.addEventListener('abort', abort)
+    let idleTimer = window.setTimeout(abort, IDLE_TIMEOUT_MS)
     let hadEvents = false
     try {
       const { api, path } = this.options
-      const response = await api.open(path, this.lastEventId, connection.signal)
+      const response = await api.openEventStream(path, this.lastEventId, connection.signal)
       this.failure.value = undefined
       const reader = response.body?.getReader()
       const parser = new EventParser()
       const decoder = new TextDecoder()
-      for (let piece = await reader?.read(); piece?.done === false; piece = await reader?.read()) {
-        clearTimeout(silence)
-        silence = window.setTimeout(cut, SILENCE_MS)
+      for (let chunk = await reader?.read(); chunk?.done === false; chunk = await reader?.read()) {
+        clearTimeout(idleTimer)
+        idleTimer = window.setTimeout(abort, IDLE_TIMEOUT_MS)
         hadEvents = true
-        this.receive(parser, decoder.decode(piece.value, { stream: true }))
+        this.dispatchEvents(parser, decoder.decode(chunk.value, { stream: true }))
       }
       return { failure: new ApiFailure(0, 'the connection was closed'), hadEvents }
     } catch (error) {
@@ -75,20 +75,20 @@ export class EventFeed<Data> {
         error instanceof ApiFailure ? error : new ApiFailure(0, 'the connection was lost')
       return { failure, hadEvents }
     } finally {
-      clearTimeout(silence)
-      this.closed.signal.removeEventListener('abort', cut)
+      clearTimeout(idleTimer)
+      this.closed.signal.removeEventListener('abort', abort)
     }
   }
 
-  private receive(parser: EventParser, text: string): void {
+  private dispatchEvents(parser: EventParser, text: string): void {
     for (const { id, type, data } of parser.read(text)) {
       this.lastEventId = id ?? this.lastEventId
       // The node sends a `slow` event before it disconnects a slow consumer. It has no feed data.
-      if (data !== '' && type !== 'slow') this.options.receive(JSON.parse(data) as Data)
+      if (data !== '' && type !== 'slow') this.options.onData(JSON.parse(data) as Data)
     }
   }
 
-  private async pause(waitMs: number): Promise<void> {
+  private async sleep(waitMs: number): Promise<void> {
     return new Promise((resolve) => {
       const timer = window.setTimeout(resolve, waitMs)
       this.wake = () => {

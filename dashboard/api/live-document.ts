@@ -14,14 +14,14 @@ export class LiveDocument<Document> {
   receivedAtMs = 0
   private readonly api: ApiClient
   private readonly path: string
-  private watchers = 0
+  private watcherCount = 0
   private timer: number | undefined
   /**
    * Whether a fetch is in flight. `again` means that a refresh was requested meanwhile, so the
    * response may be stale and another fetch must follow.
    */
-  private reading: 'no' | 'once' | 'again' = 'no'
-  private everyMs = 0
+  private fetchState: 'no' | 'once' | 'again' = 'no'
+  private intervalMs = 0
 
   constructor(api: ApiClient, path: string) {
     this.api = api
@@ -29,47 +29,47 @@ export class LiveDocument<Document> {
   }
 
   get isWatched(): boolean {
-    return this.watchers > 0
+    return this.watcherCount > 0
   }
 
   /** Starts polling. Returns a function that stops watching. */
-  watch(everyMs: number): () => void {
-    this.everyMs = everyMs
-    this.watchers += 1
-    if (this.watchers === 1) {
-      document.addEventListener('visibilitychange', this.wake)
+  watch(intervalMs: number): () => void {
+    this.intervalMs = intervalMs
+    this.watcherCount += 1
+    if (this.watcherCount === 1) {
+      document.addEventListener('visibilitychange', this.refreshIfVisible)
       void this.refresh()
     }
     return () => {
-      this.watchers -= 1
-      if (this.watchers > 0) return
-      document.removeEventListener('visibilitychange', this.wake)
+      this.watcherCount -= 1
+      if (this.watcherCount > 0) return
+      document.removeEventListener('visibilitychange', this.refreshIfVisible)
       clearTimeout(this.timer)
     }
   }
 
   /** Refetches immediately, for example after an admin action. */
   async refresh(): Promise<void> {
-    if (this.reading !== 'no') {
-      this.reading = 'again'
+    if (this.fetchState !== 'no') {
+      this.fetchState = 'again'
       return
     }
     clearTimeout(this.timer)
     do {
-      this.reading = 'once'
-      await this.read()
-    } while (this.isReadAgain())
-    this.reading = 'no'
+      this.fetchState = 'once'
+      await this.fetchOnce()
+    } while (this.needsRefetch())
+    this.fetchState = 'no'
     if (this.isWatched && !document.hidden) {
-      this.timer = window.setTimeout(this.wake, this.everyMs)
+      this.timer = window.setTimeout(this.refreshIfVisible, this.intervalMs)
     }
   }
 
-  private isReadAgain(): boolean {
-    return this.reading === 'again'
+  private needsRefetch(): boolean {
+    return this.fetchState === 'again'
   }
 
-  private async read(): Promise<void> {
+  private async fetchOnce(): Promise<void> {
     try {
       const value = await this.api.call<Document>('GET', this.path)
       this.receivedAtMs = Date.now()
@@ -82,12 +82,12 @@ export class LiveDocument<Document> {
     }
   }
 
-  private readonly wake = (): void => {
+  private readonly refreshIfVisible = (): void => {
     if (!document.hidden) void this.refresh()
   }
 }
 
-const KEPT_MAX = 40
+const CACHE_ENTRIES_MAX = 40
 
 /** A cache of polled responses by API path, so a remounted component has data immediately. */
 export class LiveDocuments {
@@ -99,13 +99,13 @@ export class LiveDocuments {
   }
 
   get<Document>(path: string): LiveDocument<Document> {
-    const known = this.byPath.get(path)
-    const found = known ?? new LiveDocument<unknown>(this.api, path)
-    if (known === undefined) {
-      this.byPath.set(path, found)
-      this.forgetOldest()
+    const cached = this.byPath.get(path)
+    const entry = cached ?? new LiveDocument<unknown>(this.api, path)
+    if (cached === undefined) {
+      this.byPath.set(path, entry)
+      this.evictOldest()
     }
-    return found as LiveDocument<Document>
+    return entry as LiveDocument<Document>
   }
 
   /** Refetches every watched document, for example after the token changes. */
@@ -113,9 +113,9 @@ export class LiveDocuments {
     for (const document of this.byPath.values()) if (document.isWatched) void document.refresh()
   }
 
-  private forgetOldest(): void {
+  private evictOldest(): void {
     for (const [path, document] of this.byPath) {
-      if (this.byPath.size <= KEPT_MAX) return
+      if (this.byPath.size <= CACHE_ENTRIES_MAX) return
       if (!document.isWatched) this.byPath.delete(path)
     }
   }

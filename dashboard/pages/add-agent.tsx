@@ -10,17 +10,17 @@ import type { AddressesDocument } from '../../src/server/features/nodes/addresse
 import type { TenantsDocument } from '../../src/server/features/tenants/tenant-operations.ts'
 import { useApp, useDocument, useMayWrite } from '../app.ts'
 import { Command } from '../parts/command.tsx'
-import { Dialog, DialogForm, Field, itemsOf } from '../parts/dialog.tsx'
-import { countOf } from '../parts/quantities.ts'
-import { Failure, State } from '../parts/state.tsx'
-import { Until } from '../parts/time.tsx'
+import { Dialog, DialogForm, Field, splitCommaList } from '../parts/dialog.tsx'
+import { pluralize } from '../parts/quantities.ts'
+import { ErrorNotice, StatusIndicator } from '../parts/state.tsx'
+import { TimeUntil } from '../parts/time.tsx'
 import { AgentState } from './agent-parts.tsx'
 import { ClientCommands, SAVE_JOIN_KEY } from './client-commands.ts'
 
 const LIFETIMES = { '1h': 'an hour', '24h': 'a day', '168h': 'a week', '2160h': '90 days' } as const
 
 /** The "Add an agent" button and dialog, which creates a join key and shows how to enroll. */
-export function AddAgent({ made }: { readonly made?: () => void }): JSX.Element | null {
+export function AddAgent({ onCreate }: { readonly onCreate?: () => void }): JSX.Element | null {
   const isOpen = useSignal(false)
   if (!useMayWrite()) return null
   return (
@@ -29,8 +29,8 @@ export function AddAgent({ made }: { readonly made?: () => void }): JSX.Element 
         Add an agent
       </button>
       {isOpen.value && (
-        <Dialog title="Add an agent" closed={() => (isOpen.value = false)}>
-          {(close) => <Steps made={made} close={close} />}
+        <Dialog title="Add an agent" onClose={() => (isOpen.value = false)}>
+          {(close) => <AddAgentSteps onCreate={onCreate} close={close} />}
         </Dialog>
       )}
     </>
@@ -38,26 +38,36 @@ export function AddAgent({ made }: { readonly made?: () => void }): JSX.Element 
 }
 
 /** The dialog's content. The join key is held only here and is discarded when the dialog closes. */
-function Steps({ made, close }: { made: (() => void) | undefined; close: () => void }) {
+function AddAgentSteps({
+  onCreate,
+  close,
+}: {
+  onCreate: (() => void) | undefined
+  close: () => void
+}) {
   const { api } = useApp()
   const key = useSignal<CreatedJoinKeyDocument | undefined>(undefined)
   const isNetwork = useSignal(false)
-  const send = async (form: FormData): Promise<void> => {
+  const createKey = async (form: FormData): Promise<void> => {
     isNetwork.value = form.get('serves') === 'network'
-    key.value = await api.call<CreatedJoinKeyDocument>('POST', '/join-keys', requestOf(form))
-    made?.()
+    key.value = await api.call<CreatedJoinKeyDocument>(
+      'POST',
+      '/join-keys',
+      buildJoinKeyRequest(form),
+    )
+    onCreate?.()
   }
   if (key.value !== undefined)
-    return <NewKey joinKey={key.value} isNetwork={isNetwork.value} done={close} />
+    return <EnrollmentInstructions joinKey={key.value} isNetwork={isNetwork.value} onDone={close} />
   return (
-    <DialogForm verb="Create join key" send={send} cancel={close}>
+    <DialogForm submitLabel="Create join key" onSubmit={createKey} onCancel={close}>
       <p>A machine enrolls once with a join key and then renews its tokens automatically.</p>
-      <KeyFields />
+      <JoinKeyFields />
     </DialogForm>
   )
 }
 
-function KeyFields(): JSX.Element {
+function JoinKeyFields(): JSX.Element {
   const tenants = useDocument<TenantsDocument>('/tenants', 60_000).value?.tenants ?? []
   return (
     <>
@@ -95,7 +105,10 @@ function KeyFields(): JSX.Element {
             ))}
           </select>
         </Field>
-        <Field title="Re-imaged machines" hint="A machine that requests its old name with a new key pair">
+        <Field
+          title="Re-imaged machines"
+          hint="A machine that requests its old name with a new key pair"
+        >
           <select name="reenroll">
             <option value="never">Reject</option>
             <option value="approve">Ask an operator</option>
@@ -125,22 +138,22 @@ function KeyFields(): JSX.Element {
  * Builds the API request from the form. Throws only for input that the node would misinterpret; the
  * node validates the rest.
  */
-function requestOf(form: FormData): JoinKeyRequestDocument {
-  const field = (name: string): string => ((form.get(name) ?? '') as string).trim()
-  const [names, uses] = [field('names'), Number(field('uses'))]
+function buildJoinKeyRequest(form: FormData): JoinKeyRequestDocument {
+  const getField = (name: string): string => ((form.get(name) ?? '') as string).trim()
+  const [names, uses] = [getField('names'), Number(getField('uses'))]
   if (uses > 1 && !names.endsWith('*')) throw new Error('for several machines, end the name with *')
-  const labels = itemsOf(field('labels')).map((text) => {
+  const labels = splitCommaList(getField('labels')).map((text) => {
     const [, key, value] = /^\s*([^=]+?)\s*=\s*(.*?)\s*$/.exec(text) ?? []
     if (key === undefined) throw new Error(`write labels as name=value, not “${text}”`)
     return [key, value ?? ''] as const
   })
-  const [shared, reenroll] = [itemsOf(field('shared')), field('reenroll')]
+  const [shared, reenroll] = [splitCommaList(getField('shared')), getField('reenroll')]
   return {
     names,
     uses,
     labels: Object.fromEntries(labels),
-    expires_in: field('expires_in'),
-    tenant: field('tenant'),
+    expires_in: getField('expires_in'),
+    tenant: getField('tenant'),
     approve: form.has('approve'),
     // Version 0.3.0 nodes reject these properties, so omit them when they have default values.
     ...(shared.length > 0 && { shared }),
@@ -149,18 +162,22 @@ function requestOf(form: FormData): JoinKeyRequestDocument {
 }
 
 /** A documentation address (RFC 5737), so the command exposes nothing if it is run unchanged. */
-const EXAMPLE_ENTRY = '192.0.2.7:5432'
+const EXAMPLE_ALLOW_ENTRY = '192.0.2.7:5432'
 
-function NewKey(props: { joinKey: CreatedJoinKeyDocument; isNetwork: boolean; done: () => void }) {
+function EnrollmentInstructions(props: {
+  joinKey: CreatedJoinKeyDocument
+  isNetwork: boolean
+  onDone: () => void
+}) {
   // oxlint-disable-next-line typescript/no-useless-default-assignment -- absent in 0.3.0
-  const { id, key, names, uses, shared = [], expires_at: end } = props.joinKey
+  const { id, key, names, uses, shared = [], expires_at: expiresAt } = props.joinKey
   const { value: addresses, failure } = useDocument<AddressesDocument>('/addresses', 60_000)
   const name = names.replace('*', '1')
   const endpointId = shared[0]?.replace('*', '1') ?? name
-  const serves = props.isNetwork ? { allow: EXAMPLE_ENTRY } : { port: 3000 }
+  const serves = props.isNetwork ? { allow: EXAMPLE_ALLOW_ENTRY } : { port: 3000 }
   const commands = addresses && new ClientCommands(addresses, location.hostname)
-  const done = useRef<HTMLButtonElement>(null)
-  useEffect(() => done.current?.focus(), [])
+  const doneButton = useRef<HTMLButtonElement>(null)
+  useEffect(() => doneButton.current?.focus(), [])
   return (
     <div class="steps">
       <p>1. Run this on the machine. It keeps the key out of the shell history.</p>
@@ -168,18 +185,18 @@ function NewKey(props: { joinKey: CreatedJoinKeyDocument; isNetwork: boolean; do
       <p>2. Paste the key, and press Enter.</p>
       <Command text={key} />
       <p class="label">
-        The key is shown only once. It can enroll {countOf(uses, 'machine')} and expires{' '}
-        <Until time={end} />. Its id is <code>{id}</code>.
+        The key is shown only once. It can enroll {pluralize(uses, 'machine')} and expires{' '}
+        <TimeUntil time={expiresAt} />. Its id is <code>{id}</code>.
       </p>
       <p>
         3. Run this command. Replace{' '}
         {props.isNetwork
-          ? `${EXAMPLE_ENTRY} with the targets that the agent may reach.`
+          ? `${EXAMPLE_ALLOW_ENTRY} with the targets that the agent may reach.`
           : '3000 with the port of your service.'}
         {name !== names && ` Replace ${name} with a unique name for each machine.`}
       </p>
-      <Failure failure={failure} />
-      {commands && <Command text={commands.enrollingAgent({ name, endpointId, serves })} />}
+      <ErrorNotice failure={failure} />
+      {commands && <Command text={commands.enrollAgent({ name, endpointId, serves })} />}
       {addresses?.downloads === true && (
         <p class="label">
           This installs Piko as a systemd service. It runs a script from this node as root.
@@ -192,8 +209,8 @@ function NewKey(props: { joinKey: CreatedJoinKeyDocument; isNetwork: boolean; do
         </p>
       )}
       <div class="row">
-        <Arrival name={name} joinKey={props.joinKey} />
-        <button type="button" ref={done} onClick={props.done}>
+        <EnrollmentStatus name={name} joinKey={props.joinKey} />
+        <button type="button" ref={doneButton} onClick={props.onDone}>
           Done
         </button>
       </div>
@@ -201,13 +218,13 @@ function NewKey(props: { joinKey: CreatedJoinKeyDocument; isNetwork: boolean; do
   )
 }
 
-function Arrival({ name, joinKey }: { name: string; joinKey: CreatedJoinKeyDocument }) {
+function EnrollmentStatus({ name, joinKey }: { name: string; joinKey: CreatedJoinKeyDocument }) {
   const search = new URLSearchParams({ tenant: joinKey.tenant_id, enrolled: 'true' })
   const path = `/agents/${encodeURIComponent(name)}?${search}`
   const { value: agent } = useDocument<AgentDetailDocument>(path, 2_000)
   return (
     <p role="status">
-      {agent === undefined && <State tone="idle">Waiting for {name}…</State>}
+      {agent === undefined && <StatusIndicator tone="idle">Waiting for {name}…</StatusIndicator>}
       {agent !== undefined && (
         <>
           {agent.enrollment?.join_key_id === joinKey.id

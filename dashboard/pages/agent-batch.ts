@@ -1,37 +1,40 @@
 import { signal } from '@preact/signals'
 import type { ListedAgentDocument } from '../../src/server/features/agents/directory/agent-operations.ts'
-import type { Written } from '../../src/server/records/record-backend.ts'
+import type { WriteResult } from '../../src/server/records/record-backend.ts'
 import { type ApiClient, ApiFailure, describeFailure } from '../api/api-client.ts'
 
 /**
  * Concurrent requests per batch. Browsers allow six connections per host, and the page keeps
  * polling meanwhile.
  */
-const AT_ONCE = 4
+const CONCURRENCY = 4
 
 /** A bulk action that is applied to each selected agent. */
 export interface AgentChange {
   /** The past-tense verb for the report, such as `Approved`. */
-  readonly done: string
-  readonly apply: (agent: ListedAgentDocument) => Promise<Written>
+  readonly verb: string
+  readonly apply: (agent: ListedAgentDocument) => Promise<WriteResult>
 }
 
 export interface BatchReport {
-  readonly done: string
+  readonly verb: string
   readonly total: number
-  readonly changed: number
+  readonly succeeded: number
   readonly failures: readonly { readonly agent: ListedAgentDocument; readonly reason: string }[]
   /** How many agents were skipped because the node stopped responding. */
-  readonly untried: number
+  readonly skipped: number
 }
 
 /** Returns a unique key for an enrolled agent. Tenant ids cannot contain a slash. */
-export function agentKeyOf({ name, tenant_id: tenant }: ListedAgentDocument): string {
+export function getAgentKey({ name, tenant_id: tenant }: ListedAgentDocument): string {
   return tenant === '' ? name : `${tenant}/${name}`
 }
 
 /** Builds an agent's API path, with an optional action such as `/approve`. */
-export function agentPath({ name, tenant_id: tenant }: ListedAgentDocument, action = ''): string {
+export function buildAgentPath(
+  { name, tenant_id: tenant }: ListedAgentDocument,
+  action = '',
+): string {
   return `/agents/${encodeURIComponent(name)}${action}?${new URLSearchParams({ tenant })}`
 }
 
@@ -39,15 +42,15 @@ export function agentPath({ name, tenant_id: tenant }: ListedAgentDocument, acti
  * Builds the approval path. It pins the fingerprint shown on the page, so that a different key pair
  * that has requested the name since then is not approved.
  */
-export function approvalPath(agent: ListedAgentDocument): string {
+export function buildApprovalPath(agent: ListedAgentDocument): string {
   const fingerprint = agent.enrollment?.key_fingerprint
-  const path = agentPath(agent, '/approve')
+  const path = buildAgentPath(agent, '/approve')
   return fingerprint === undefined ? path : `${path}&key_fingerprint=${fingerprint}`
 }
 
 /** Includes the fingerprint, so that a row is deselected if another key pair takes its name. */
-function choiceKeyOf(agent: ListedAgentDocument): string {
-  return `${agentKeyOf(agent)} ${agent.enrollment?.key_fingerprint}`
+function getSelectionKey(agent: ListedAgentDocument): string {
+  return `${getAgentKey(agent)} ${agent.enrollment?.key_fingerprint}`
 }
 
 /**
@@ -55,7 +58,7 @@ function choiceKeyOf(agent: ListedAgentDocument): string {
  * so an action can partially fail. Failed and skipped agents stay selected for a retry.
  */
 export class AgentBatch {
-  readonly chosen = signal<ReadonlySet<string>>(new Set())
+  readonly selection = signal<ReadonlySet<string>>(new Set())
   readonly report = signal<BatchReport | undefined>(undefined)
   readonly isRunning = signal(false)
   private readonly api: ApiClient
@@ -64,61 +67,61 @@ export class AgentBatch {
     this.api = api
   }
 
-  has(agent: ListedAgentDocument): boolean {
-    return agent.enrollment !== undefined && this.chosen.value.has(choiceKeyOf(agent))
+  isSelected(agent: ListedAgentDocument): boolean {
+    return agent.enrollment !== undefined && this.selection.value.has(getSelectionKey(agent))
   }
 
-  choose(agents: readonly ListedAgentDocument[], isChosen: boolean): void {
-    const chosen = new Set(this.chosen.peek())
-    for (const key of agents.map(choiceKeyOf)) {
-      if (isChosen) chosen.add(key)
-      else chosen.delete(key)
+  setSelected(agents: readonly ListedAgentDocument[], isSelected: boolean): void {
+    const selection = new Set(this.selection.peek())
+    for (const key of agents.map(getSelectionKey)) {
+      if (isSelected) selection.add(key)
+      else selection.delete(key)
     }
-    this.chosen.value = chosen
+    this.selection.value = selection
   }
 
-  chooseNone(): void {
-    this.chosen.value = new Set()
+  clearSelection(): void {
+    this.selection.value = new Set()
   }
 
-  async run(agents: readonly ListedAgentDocument[], { done, apply }: AgentChange): Promise<void> {
-    const waiting = [...agents]
-    const writes: Written[] = []
-    const reasons = new Map<ListedAgentDocument, string>()
-    const untried: ListedAgentDocument[] = []
-    const tell = (): void => {
+  async run(agents: readonly ListedAgentDocument[], { verb, apply }: AgentChange): Promise<void> {
+    const queue = [...agents]
+    const writes: WriteResult[] = []
+    const errors = new Map<ListedAgentDocument, string>()
+    const skipped: ListedAgentDocument[] = []
+    const updateReport = (): void => {
       const failures = agents.flatMap((agent) => {
-        const reason = reasons.get(agent)
+        const reason = errors.get(agent)
         return reason === undefined ? [] : [{ agent, reason }]
       })
-      const counts = { total: agents.length, changed: writes.length, untried: untried.length }
-      this.report.value = { done, ...counts, failures }
+      const counts = { total: agents.length, succeeded: writes.length, skipped: skipped.length }
+      this.report.value = { verb, ...counts, failures }
     }
-    const work = async (): Promise<void> => {
-      for (let agent = waiting.shift(); agent !== undefined; agent = waiting.shift()) {
+    const runWorker = async (): Promise<void> => {
+      for (let agent = queue.shift(); agent !== undefined; agent = queue.shift()) {
         try {
           writes.push(await apply(agent))
         } catch (error) {
-          const isSilent = error instanceof ApiFailure && error.status === 0
-          const doubt = isSilent ? '; the change may have been applied' : ''
-          reasons.set(agent, describeFailure(error) + doubt)
+          const isUnresponsive = error instanceof ApiFailure && error.status === 0
+          const caveat = isUnresponsive ? '; the change may have been applied' : ''
+          errors.set(agent, describeFailure(error) + caveat)
           // Skip the remaining agents, since each request could take the full timeout.
-          if (isSilent) untried.push(...waiting.splice(0))
+          if (isUnresponsive) skipped.push(...queue.splice(0))
         }
-        tell()
+        updateReport()
       }
     }
     this.isRunning.value = true
-    tell()
-    await Promise.all(Array.from({ length: AT_ONCE }, work))
+    updateReport()
+    await Promise.all(Array.from({ length: CONCURRENCY }, runWorker))
     this.isRunning.value = false
-    this.chosen.value = new Set([...reasons.keys(), ...untried].map(choiceKeyOf))
-    if (writes.length > 0) this.api.written.value = weakestOf(writes)
+    this.selection.value = new Set([...errors.keys(), ...skipped].map(getSelectionKey))
+    if (writes.length > 0) this.api.lastWrite.value = mergeWriteResults(writes)
   }
 }
 
 /** Merges write results, so that the last write doesn't hide warnings from earlier ones. */
-function weakestOf(writes: readonly Written[]): Written {
+function mergeWriteResults(writes: readonly WriteResult[]): WriteResult {
   const missing = writes.flatMap(({ missing_nodes: nodes = [] }) => nodes)
   return {
     durable: writes.every(({ durable }) => durable),

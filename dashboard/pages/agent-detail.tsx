@@ -1,22 +1,22 @@
 import type { JSX } from 'preact'
 import type { AgentDetailDocument } from '../../src/server/features/agents/directory/agent-operations.ts'
 import { useApp, useDocument } from '../app.ts'
-import { type Fact, Facts } from '../parts/facts.tsx'
-import { namesText } from '../parts/names-text.ts'
-import { countText, latencyText } from '../parts/quantities.ts'
-import { Empty, Failure, MissingNodes } from '../parts/state.tsx'
-import { hrefOf } from '../router.ts'
+import { type PropertyEntry, PropertyList } from '../parts/property-list.tsx'
+import { formatNames } from '../parts/format-names.ts'
+import { formatCount, formatLatency } from '../parts/quantities.ts'
+import { EmptyState, ErrorNotice, MissingNodes } from '../parts/state.tsx'
+import { buildHref } from '../router.ts'
 import {
   AgentActions,
   AgentEndpoints,
   AgentLabels,
   AgentState,
-  Duplicated,
+  DuplicatedTag,
   Fingerprint,
   LastSeen,
-  WAITING_CAUSES,
+  PENDING_CAUSES,
 } from './agent-parts.tsx'
-import { LabelEditor, takesLabels } from './label-editor.tsx'
+import { LabelEditor, canEditLabels } from './label-editor.tsx'
 
 /** The agent detail page: machine, connection and enrollment information. */
 export function AgentDetail(): JSX.Element {
@@ -29,42 +29,42 @@ export function AgentDetail(): JSX.Element {
     `/agents/${encodeURIComponent(name)}?${search}`,
     2_000,
   )
-  const isUnknown = failure?.status === 404
-  const agent = isUnknown ? undefined : value
+  const isNotFound = failure?.status === 404
+  const agent = isNotFound ? undefined : value
   return (
     <>
       <header class="title">
         <h1>
-          <a class="parent" href={hrefOf(['agents'])}>
+          <a class="parent" href={buildHref(['agents'])}>
             Agents
           </a>{' '}
           / {name}
           {tenant !== '' && <span class="label"> of {tenant}</span>}
         </h1>
         {agent !== undefined && <AgentState agent={agent} />}
-        {agent !== undefined && <Duplicated agent={agent} />}
+        {agent !== undefined && <DuplicatedTag agent={agent} />}
         {agent !== undefined && (
           <span key={name} class="actions">
-            {takesLabels(agent) && (
+            {canEditLabels(agent) && (
               <LabelEditor
                 label="Edit labels"
                 agents={[agent]}
                 save={async (apply) => apply(agent).then(refresh)}
               />
             )}
-            <AgentActions agent={agent} done={refresh} />
+            <AgentActions agent={agent} onChange={refresh} />
           </span>
         )}
       </header>
-      {isUnknown ? <Empty title="Agent not found." /> : <Failure failure={failure} />}
+      {isNotFound ? <EmptyState title="Agent not found." /> : <ErrorNotice failure={failure} />}
       {agent !== undefined && <MissingNodes nodes={agent.missing_nodes} />}
-      {agent !== undefined && <Attention agent={agent} />}
+      {agent !== undefined && <AgentNotice agent={agent} />}
       {agent !== undefined && (
         <div class="cards filled">
-          {Object.entries(factsOf(agent)).map(([title, facts]) => (
+          {Object.entries(buildDetailSections(agent)).map(([title, facts]) => (
             <section key={title} class="card">
               <h2>{title}</h2>
-              <Facts facts={facts} />
+              <PropertyList entries={facts} />
             </section>
           ))}
         </div>
@@ -74,7 +74,7 @@ export function AgentDetail(): JSX.Element {
 }
 
 /** Shows a notice if the agent needs operator action: a duplicated key pair or an approval. */
-function Attention({ agent }: { readonly agent: AgentDetailDocument }): JSX.Element | null {
+function AgentNotice({ agent }: { readonly agent: AgentDetailDocument }): JSX.Element | null {
   const { cause, contested } = agent.enrollment ?? {}
   if (agent.duplicated) {
     return (
@@ -87,16 +87,17 @@ function Attention({ agent }: { readonly agent: AgentDetailDocument }): JSX.Elem
   if (cause === undefined) return null
   return (
     <p class="notice">
-      <strong>{WAITING_CAUSES[cause].long}</strong>{' '}
-      {contested !== undefined && `It requests ${contested}, which was previously served by someone else. `}
+      <strong>{PENDING_CAUSES[cause].long}</strong>{' '}
+      {contested !== undefined &&
+        `It requests ${contested}, which was previously served by someone else. `}
       Compare the key fingerprint with the one in the agent’s log.
     </p>
   )
 }
 
-function factsOf(agent: AgentDetailDocument): Record<string, readonly Fact[]> {
+function buildDetailSections(agent: AgentDetailDocument): Record<string, readonly PropertyEntry[]> {
   const { enrollment, rtt_ms: rtt, endpoints, labels } = agent
-  const isWaiting = agent.state === 'pending'
+  const isPending = agent.state === 'pending'
   const keyId = enrollment?.join_key_id
   return {
     Machine: [
@@ -107,9 +108,9 @@ function factsOf(agent: AgentDetailDocument): Record<string, readonly Fact[]> {
       ['Labels', Object.keys(labels).length > 0 ? <AgentLabels key="labels" agent={agent} /> : ''],
     ],
     Connection: [
-      ['Tunnels', countText(agent.tunnels)],
-      ['Nodes', namesText(agent.nodes)],
-      ['RTT', rtt === undefined ? '' : latencyText(rtt)],
+      ['Tunnels', formatCount(agent.tunnels)],
+      ['Nodes', formatNames(agent.nodes)],
+      ['RTT', rtt === undefined ? '' : formatLatency(rtt)],
       [
         'Endpoints',
         endpoints.length > 0 ? <AgentEndpoints key="ids" agent={agent} max={100} /> : '',
@@ -119,17 +120,20 @@ function factsOf(agent: AgentDetailDocument): Record<string, readonly Fact[]> {
       enrollment === undefined
         ? [['Enrolled', 'no, the name is self-reported']]
         : [
-            [isWaiting ? 'Requested' : 'Enrolled', new Date(enrollment.enrolled_at).toLocaleString()],
+            [
+              isPending ? 'Requested' : 'Enrolled',
+              new Date(enrollment.enrolled_at).toLocaleString(),
+            ],
             ['Key fingerprint', <Fingerprint key="key" agent={agent} />],
             [
               'Join key',
               keyId && (
-                <a key="id" href={hrefOf(['join-keys'], { q: keyId })}>
+                <a key="id" href={buildHref(['join-keys'], { q: keyId })}>
                   {keyId}
                 </a>
               ),
             ],
-            [isWaiting ? 'Requested endpoints' : 'Allowed endpoints', enrollment.listen.join(', ')],
+            [isPending ? 'Requested endpoints' : 'Allowed endpoints', enrollment.listen.join(', ')],
             ['Shared endpoints', enrollment.shared?.join(', ')],
           ],
   }

@@ -3,11 +3,11 @@ import type { ListedAgentDocument } from '../../src/server/features/agents/direc
 import { compareNaturally } from '../../src/std/natural-order.ts'
 import { useApp } from '../app.ts'
 import { Action } from '../parts/action.tsx'
-import { Labels, labelTexts } from '../parts/labels.tsx'
-import { State, type Tone } from '../parts/state.tsx'
+import { Labels, formatLabels } from '../parts/labels.tsx'
+import { StatusIndicator, type Tone } from '../parts/state.tsx'
 import { Age } from '../parts/time.tsx'
-import { hrefOf } from '../router.ts'
-import { agentPath, approvalPath } from './agent-batch.ts'
+import { buildHref } from '../router.ts'
+import { buildAgentPath, buildApprovalPath } from './agent-batch.ts'
 
 interface AgentProps {
   readonly agent: ListedAgentDocument
@@ -28,11 +28,11 @@ const TONES = {
 } as const satisfies Record<ListedAgentDocument['state'], Tone>
 
 export function AgentState({ agent: { state } }: AgentProps): JSX.Element {
-  return <State tone={TONES[state]}>{AGENT_STATES[state]}</State>
+  return <StatusIndicator tone={TONES[state]}>{AGENT_STATES[state]}</StatusIndicator>
 }
 
 /** A tag for an agent whose key pair is in use on several machines. */
-export function Duplicated({ agent }: AgentProps): JSX.Element | null {
+export function DuplicatedTag({ agent }: AgentProps): JSX.Element | null {
   return agent.duplicated ? <span class="tag warning">Duplicated</span> : null
 }
 
@@ -41,15 +41,15 @@ export function Fingerprint({ agent }: AgentProps): JSX.Element {
   const groups = agent.enrollment?.key_fingerprint?.match(/.{1,4}/g) ?? []
   return (
     <code class="fingerprint" title="Key fingerprint">
-      {groups.map((group, at) => (
-        <span key={at}>{group}</span>
+      {groups.map((group, index) => (
+        <span key={index}>{group}</span>
       ))}
     </code>
   )
 }
 
 /** Why an agent is pending approval: a short label, and an explanation for the approver. */
-export const WAITING_CAUSES = {
+export const PENDING_CAUSES = {
   new: { short: 'New', long: 'The agent’s join key requires approval.' },
   reimaged: {
     short: 'Re-imaged',
@@ -57,7 +57,8 @@ export const WAITING_CAUSES = {
   },
   forgotten: {
     short: 'Forgotten',
-    long: 'The agent claims that it was enrolled before, as happens after a restore. This cannot ' +
+    long:
+      'The agent claims that it was enrolled before, as happens after a restore. This cannot ' +
       'be verified.',
   },
 } as const
@@ -66,24 +67,25 @@ export const WAITING_CAUSES = {
  * Returns the confirmation prompt for an approval. Undefined for a new agent with no contested
  * endpoints, which needs no confirmation.
  */
-function approvalQuestion({ enrollment }: ListedAgentDocument): string | undefined {
+function getApprovalPrompt({ enrollment }: ListedAgentDocument): string | undefined {
   const { cause = 'new', contested } = enrollment ?? {}
-  if (contested !== undefined) return `${contested} was previously served by someone else. Approve anyway?`
-  return cause === 'new' ? undefined : `${WAITING_CAUSES[cause].long} Does the fingerprint match?`
+  if (contested !== undefined)
+    return `${contested} was previously served by someone else. Approve anyway?`
+  return cause === 'new' ? undefined : `${PENDING_CAUSES[cause].long} Does the fingerprint match?`
 }
 
-export function LastSeen({ agent: { tunnels, last_seen: seen } }: AgentProps): JSX.Element {
+export function LastSeen({ agent: { tunnels, last_seen: lastSeen } }: AgentProps): JSX.Element {
   if (tunnels > 0) return <>now</>
-  if (seen === undefined) return <>never</>
+  if (lastSeen === undefined) return <>never</>
   return (
     <>
-      <Age of={seen} /> ago
+      <Age since={lastSeen} /> ago
     </>
   )
 }
 
 export function AgentLabels({ agent }: AgentProps): JSX.Element {
-  return <Labels labels={labelTexts(agent.labels)} page="agents" />
+  return <Labels labels={formatLabels(agent.labels)} page="agents" />
 }
 
 /** Links to the agent's first `max` endpoints, followed by a count of the rest. */
@@ -95,7 +97,7 @@ export function AgentEndpoints({ agent, max }: AgentProps & { readonly max: numb
         .toSorted(compareNaturally)
         .slice(0, max)
         .map((id) => (
-          <a key={id} href={hrefOf(['endpoints', id], { tenant })}>
+          <a key={id} href={buildHref(['endpoints', id], { tenant })}>
             {id}
           </a>
         ))}
@@ -106,18 +108,18 @@ export function AgentEndpoints({ agent, max }: AgentProps & { readonly max: numb
 
 /** The action buttons for an enrolled agent: approve, remove or clear, depending on its state. */
 export function AgentActions(
-  props: AgentProps & { readonly done: () => void },
+  props: AgentProps & { readonly onChange: () => void },
 ): JSX.Element | null {
   const { api } = useApp()
   const { name, state, enrollment } = props.agent
   if (enrollment === undefined) return null
-  const ending =
+  const consequence =
     enrollment.cause === 'reimaged'
       ? 'Neither its old key pair nor the new one will be able to connect.'
       : 'Its tunnels will be closed, and it will not be able to reconnect.'
-  const run = (method: 'POST' | 'DELETE', path: string) => async (): Promise<string> => {
+  const createHandler = (method: 'POST' | 'DELETE', path: string) => async (): Promise<string> => {
     await api.call(method, path)
-    props.done()
+    props.onChange()
     return ''
   }
   return (
@@ -125,23 +127,23 @@ export function AgentActions(
       {state === 'pending' && (
         <Action
           label="Approve"
-          question={approvalQuestion(props.agent)}
-          run={run('POST', approvalPath(props.agent))}
+          confirmation={getApprovalPrompt(props.agent)}
+          run={createHandler('POST', buildApprovalPath(props.agent))}
         />
       )}
       {state === 'removed' ? (
         <Action
           key="clear"
           label="Clear"
-          question={`Forget ${name}? A join key can then enroll this name again.`}
-          run={run('DELETE', agentPath(props.agent))}
+          confirmation={`Forget ${name}? A join key can then enroll this name again.`}
+          run={createHandler('DELETE', buildAgentPath(props.agent))}
         />
       ) : (
         <Action
           key="remove"
           label="Remove"
-          question={`Remove ${name}? ${ending}`}
-          run={run('POST', agentPath(props.agent, '/remove'))}
+          confirmation={`Remove ${name}? ${consequence}`}
+          run={createHandler('POST', buildAgentPath(props.agent, '/remove'))}
         />
       )}
     </span>

@@ -5,41 +5,45 @@ import type {
   ListedAgentDocument,
 } from '../../src/server/features/agents/directory/agent-operations.ts'
 import { useApp, useMayWrite } from '../app.ts'
-import { Choice, choiceOf } from '../parts/choice.tsx'
+import { Select, parseOption } from '../parts/select.tsx'
 import { DataTable, type Column } from '../parts/data-table.tsx'
 import { MoreRows, useLongList } from '../parts/long-list.tsx'
-import { countText, latencyText } from '../parts/quantities.ts'
+import { formatCount, formatLatency } from '../parts/quantities.ts'
 import { SearchField } from '../parts/search-field.tsx'
-import { Empty, Failure, MissingNodes } from '../parts/state.tsx'
-import { hrefOf } from '../router.ts'
+import { EmptyState, ErrorNotice, MissingNodes } from '../parts/state.tsx'
+import { buildHref } from '../router.ts'
 import { AddAgent } from './add-agent.tsx'
-import { AgentBatch, agentKeyOf } from './agent-batch.ts'
+import { AgentBatch, getAgentKey } from './agent-batch.ts'
 import {
   AGENT_STATES,
   AgentActions,
   AgentEndpoints,
   AgentLabels,
   AgentState,
-  Duplicated,
+  DuplicatedTag,
   Fingerprint,
   LastSeen,
-  WAITING_CAUSES,
+  PENDING_CAUSES,
 } from './agent-parts.tsx'
-import { BatchOutcome, ChooseBox, ChosenAgents } from './chosen-agents.tsx'
+import { BatchStatus, SelectionCheckbox, SelectedAgents } from './selected-agents.tsx'
 
 const STATES = { all: 'All', ...AGENT_STATES } as const
-const ORDERS = { name: 'By name', recent: 'Most recently seen', silent: 'Least recently seen' } as const
+const SORT_ORDERS = {
+  name: 'By name',
+  recent: 'Most recently seen',
+  silent: 'Least recently seen',
+} as const
 
 /** Lists all known agents, online or not. Searching and sorting happen on the server. */
 export function AgentsPage(): JSX.Element {
   const { api, router } = useApp()
   const { query } = router.route.value
-  const state = choiceOf(STATES, query.get('state'), 'all')
-  const sort = choiceOf(ORDERS, query.get('sort'), 'name')
+  const state = parseOption(STATES, query.get('state'), 'all')
+  const sort = parseOption(SORT_ORDERS, query.get('sort'), 'name')
   const q = query.get('q') ?? ''
   const { value, failure, refresh } = useLongList<AgentsDocument>('/agents', { state, sort, q })
   const batch = useMemo(() => new AgentBatch(api), [api])
-  useEffect(() => batch.chooseNone(), [batch, state, q])
+  useEffect(() => batch.clearSelection(), [batch, state, q])
   const enrolled = value?.agents.filter(isEnrolled) ?? []
   return (
     <>
@@ -48,35 +52,35 @@ export function AgentsPage(): JSX.Element {
         <SearchField
           label="Search by name, label, address, version…"
           value={q}
-          search={(text) => router.setQuery({ q: text, rows: undefined })}
+          onSearch={(text) => router.setQuery({ q: text, rows: undefined })}
         />
-        <Choice
+        <Select
           label="Order"
           value={sort}
-          options={ORDERS}
-          choose={(chosen) => router.setQuery({ sort: chosen })}
+          options={SORT_ORDERS}
+          onChange={(order) => router.setQuery({ sort: order })}
         />
         <span class="actions">
-          <a class="button" href={hrefOf(['join-keys'])}>
+          <a class="button" href={buildHref(['join-keys'])}>
             Join keys
           </a>
           <AddAgent />
         </span>
       </header>
-      <Failure failure={failure} />
+      <ErrorNotice failure={failure} />
       {value !== undefined && (
         <>
           <MissingNodes nodes={value.missing_nodes} />
           <div class="above-rows">
-            {enrolled.some((agent) => batch.has(agent)) ? (
-              <ChosenAgents batch={batch} agents={enrolled} changed={refresh} />
+            {enrolled.some((agent) => batch.isSelected(agent)) ? (
+              <SelectedAgents batch={batch} agents={enrolled} onChange={refresh} />
             ) : (
-              <StateFilter counts={value.counts} chosen={state} />
+              <StateFilter counts={value.counts} selected={state} />
             )}
-            <BatchOutcome batch={batch} />
+            <BatchStatus batch={batch} />
           </div>
           {value.total > 0 ? (
-            <AgentTable found={value} batch={batch} changed={refresh} />
+            <AgentTable result={value} batch={batch} onChange={refresh} />
           ) : (
             <NoAgents isSearch={q !== '' || state !== 'all'} />
           )}
@@ -86,7 +90,7 @@ export function AgentsPage(): JSX.Element {
   )
 }
 
-function StateFilter(props: { counts: AgentsDocument['counts']; chosen: string }): JSX.Element {
+function StateFilter(props: { counts: AgentsDocument['counts']; selected: string }): JSX.Element {
   const { router } = useApp()
   const all = Object.values(props.counts).reduce((sum, count) => sum + count, 0)
   const counts = { all, ...props.counts }
@@ -97,10 +101,10 @@ function StateFilter(props: { counts: AgentsDocument['counts']; chosen: string }
           key={state}
           type="button"
           class={state === 'pending' && counts.pending > 0 ? 'waiting' : undefined}
-          aria-pressed={state === props.chosen}
+          aria-pressed={state === props.selected}
           onClick={() => router.setQuery({ state, rows: undefined })}
         >
-          {STATES[state]} <span class="label">{countText(counts[state])}</span>
+          {STATES[state]} <span class="label">{formatCount(counts[state])}</span>
         </button>
       ))}
     </div>
@@ -108,23 +112,24 @@ function StateFilter(props: { counts: AgentsDocument['counts']; chosen: string }
 }
 
 interface TableProps {
-  readonly found: AgentsDocument
+  readonly result: AgentsDocument
   readonly batch: AgentBatch
-  readonly changed: () => void
+  readonly onChange: () => void
 }
 
-function AgentTable({ found: { agents, total }, batch, changed }: TableProps): JSX.Element {
+function AgentTable({ result: { agents, total }, batch, onChange }: TableProps): JSX.Element {
   const enrolled = agents.filter(isEnrolled)
-  const name = useMayWrite() && enrolled.length > 0 ? withChoice(batch, enrolled) : NAME
+  const nameColumn =
+    useMayWrite() && enrolled.length > 0 ? buildSelectableNameColumn(batch, enrolled) : NAME_COLUMN
   const hasTenants = agents.some(({ tenant_id: tenant }) => tenant !== '')
   const actions: Column<ListedAgentDocument> = {
     title: '',
-    cell: (agent) => <AgentActions agent={agent} done={changed} />,
+    cell: (agent) => <AgentActions agent={agent} onChange={onChange} />,
   }
-  const columns = [name, ...(hasTenants ? [TENANT] : []), ...COLUMNS, actions]
+  const columns = [nameColumn, ...(hasTenants ? [TENANT_COLUMN] : []), ...COLUMNS, actions]
   return (
     <div class="agents">
-      <DataTable caption="Agents" columns={columns} rows={agents} keyOf={hrefOfAgent} />
+      <DataTable caption="Agents" columns={columns} rows={agents} getRowKey={buildAgentHref} />
       <MoreRows count={agents.length} total={total} />
     </div>
   )
@@ -136,24 +141,28 @@ function isEnrolled({ enrollment }: ListedAgentDocument): boolean {
 }
 
 /** Builds the name column, with a selection checkbox for each enrolled agent. */
-function withChoice(
+function buildSelectableNameColumn(
   batch: AgentBatch,
   enrolled: readonly ListedAgentDocument[],
 ): Column<ListedAgentDocument> {
   return {
-    title: NAME.title,
-    head: (
+    title: NAME_COLUMN.title,
+    header: (
       <div class="choosable">
-        <ChooseBox batch={batch} agents={enrolled} label="Select all shown" />
-        <div>{NAME.title}</div>
+        <SelectionCheckbox batch={batch} agents={enrolled} label="Select all shown" />
+        <div>{NAME_COLUMN.title}</div>
       </div>
     ),
     cell: (agent) => (
       <div class="choosable">
         {isEnrolled(agent) && (
-          <ChooseBox batch={batch} agents={[agent]} label={`Select ${agentKeyOf(agent)}`} />
+          <SelectionCheckbox
+            batch={batch}
+            agents={[agent]}
+            label={`Select ${getAgentKey(agent)}`}
+          />
         )}
-        <div>{NAME.cell(agent)}</div>
+        <div>{NAME_COLUMN.cell(agent)}</div>
       </div>
     ),
   }
@@ -161,35 +170,35 @@ function withChoice(
 
 function NoAgents({ isSearch }: { readonly isSearch: boolean }): JSX.Element {
   return isSearch ? (
-    <Empty title="No matching agents.">
+    <EmptyState title="No matching agents.">
       <p>Each word must appear in a name, state, version, platform, address, label or endpoint.</p>
-    </Empty>
+    </EmptyState>
   ) : (
-    <Empty title="No agent has connected yet.">
+    <EmptyState title="No agent has connected yet.">
       <p>“Add an agent” creates a join key and shows the command to enroll a machine.</p>
-    </Empty>
+    </EmptyState>
   )
 }
 
-function hrefOfAgent({ name, tenant_id: tenant, enrollment }: ListedAgentDocument): string {
-  return hrefOf(['agents', name], { tenant, enrolled: enrollment === undefined ? 'false' : '' })
+function buildAgentHref({ name, tenant_id: tenant, enrollment }: ListedAgentDocument): string {
+  return buildHref(['agents', name], { tenant, enrolled: enrollment === undefined ? 'false' : '' })
 }
 
-const NAME: Column<ListedAgentDocument> = {
+const NAME_COLUMN: Column<ListedAgentDocument> = {
   title: 'Agent',
   cell: (agent) => (
     <>
-      <a class="name" href={hrefOfAgent(agent)}>
+      <a class="name" href={buildAgentHref(agent)}>
         {agent.name}
       </a>
       {agent.enrollment === undefined && <span class="label"> not enrolled</span>}{' '}
-      <Duplicated agent={agent} />
+      <DuplicatedTag agent={agent} />
       <AgentLabels agent={agent} />
     </>
   ),
 }
 
-const TENANT: Column<ListedAgentDocument> = { title: 'Tenant', cell: (row) => row.tenant_id }
+const TENANT_COLUMN: Column<ListedAgentDocument> = { title: 'Tenant', cell: (row) => row.tenant_id }
 
 const COLUMNS: readonly Column<ListedAgentDocument>[] = [
   {
@@ -198,7 +207,7 @@ const COLUMNS: readonly Column<ListedAgentDocument>[] = [
       <>
         <AgentState agent={agent} />
         {agent.enrollment?.cause !== undefined && (
-          <span class="detail">{WAITING_CAUSES[agent.enrollment.cause].short}</span>
+          <span class="detail">{PENDING_CAUSES[agent.enrollment.cause].short}</span>
         )}
       </>
     ),
@@ -229,7 +238,7 @@ const COLUMNS: readonly Column<ListedAgentDocument>[] = [
   {
     title: 'RTT',
     isNumber: true,
-    cell: ({ rtt_ms: rtt }) => (rtt === undefined ? '–' : latencyText(rtt)),
+    cell: ({ rtt_ms: rtt }) => (rtt === undefined ? '–' : formatLatency(rtt)),
   },
   {
     title: 'Endpoints',

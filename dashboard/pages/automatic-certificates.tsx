@@ -6,12 +6,12 @@ import type {
 import { compareNaturally } from '../../src/std/natural-order.ts'
 import { useMayWrite } from '../app.ts'
 import { type Column, DataTable } from '../parts/data-table.tsx'
-import { countText } from '../parts/quantities.ts'
-import { State } from '../parts/state.tsx'
-import { Until } from '../parts/time.tsx'
-import { CertificateActions, NewAccount } from './certificate-actions.tsx'
+import { formatCount } from '../parts/quantities.ts'
+import { StatusIndicator } from '../parts/state.tsx'
+import { TimeUntil } from '../parts/time.tsx'
+import { CertificateActions, NewAccountButton } from './certificate-actions.tsx'
 
-const SHOWN_MAX = 20
+const ROWS_MAX = 20
 
 /** The tone of each certificate state. Also the sort order: states that need attention first. */
 const TONES = {
@@ -21,11 +21,14 @@ const TONES = {
   ineligible: 'warning',
   valid: 'good',
 } as const
-const ORDER: readonly string[] = Object.keys(TONES)
+const STATE_ORDER: readonly string[] = Object.keys(TONES)
 
 const COLUMNS: readonly Column<CertificateDocument>[] = [
   { title: 'Name', cell: ({ name }) => <span class="word">{name}</span> },
-  { title: 'State', cell: ({ state }) => <State tone={TONES[state]}>{state}</State> },
+  {
+    title: 'State',
+    cell: ({ state }) => <StatusIndicator tone={TONES[state]}>{state}</StatusIndicator>,
+  },
   {
     title: 'Expires',
     cell: ({ expires, revoked }) =>
@@ -33,10 +36,10 @@ const COLUMNS: readonly Column<CertificateDocument>[] = [
   },
   {
     title: 'Next attempt',
-    cell: ({ next_attempt: next, explanation_url: why }) => (
+    cell: ({ next_attempt: next, explanation_url: explanationUrl }) => (
       <>
-        {next && <Until time={next} />}
-        {why && <span class="detail">Explanation: {why}</span>}
+        {next && <TimeUntil time={next} />}
+        {explanationUrl && <span class="detail">Explanation: {explanationUrl}</span>}
       </>
     ),
   },
@@ -44,38 +47,43 @@ const COLUMNS: readonly Column<CertificateDocument>[] = [
 ]
 
 interface Props {
-  readonly of: CertificatesDocument
-  readonly changed: () => void
+  readonly status: CertificatesDocument
+  readonly onChange: () => void
 }
 
 /** Lists the ACME certificates that the cluster manages, with the last error of failed orders. */
-export function AutomaticCertificates({ of, changed }: Props): JSX.Element {
-  const { directory, account_url: account, certificates } = of
+export function AutomaticCertificates({ status, onChange }: Props): JSX.Element {
+  const { directory, account_url: account, certificates } = status
   const mayWrite = useMayWrite()
   const actions: Column<CertificateDocument> = {
     title: 'Actions',
     // Keyed by issue time, so that a new certificate resets the buttons' status messages.
-    cell: (one) => <CertificateActions key={one.issued} of={one} changed={changed} />,
+    cell: (certificate) => (
+      <CertificateActions key={certificate.issued} certificate={certificate} onChange={onChange} />
+    ),
   }
   const sorted = certificates.toSorted(
-    (a, b) => ORDER.indexOf(a.state) - ORDER.indexOf(b.state) || compareNaturally(a.name, b.name),
+    (a, b) =>
+      STATE_ORDER.indexOf(a.state) - STATE_ORDER.indexOf(b.state) ||
+      compareNaturally(a.name, b.name),
   )
-  const more = sorted.length - SHOWN_MAX
+  const hiddenCount = sorted.length - ROWS_MAX
   return (
     <section class="certificates">
       <h2>Automatic certificates</h2>
       <DataTable
         caption="Automatic certificates"
         columns={mayWrite ? [...COLUMNS, actions] : COLUMNS}
-        rows={sorted.slice(0, SHOWN_MAX)}
-        keyOf={({ name }) => name}
+        rows={sorted.slice(0, ROWS_MAX)}
+        getRowKey={({ name }) => name}
       />
       <p class="label">
         ACME directory {directory}
         {account && `, account ${account}`}.
-        {more > 0 && ` Run piko status certificates to see ${countText(more)} more.`}
+        {hiddenCount > 0 &&
+          ` Run piko status certificates to see ${formatCount(hiddenCount)} more.`}
       </p>
-      {account && <NewAccount changed={changed} />}
+      {account && <NewAccountButton onChange={onChange} />}
     </section>
   )
 }

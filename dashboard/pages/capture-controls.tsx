@@ -4,11 +4,11 @@ import type { CapturedRequestsDocument } from '../../src/server/features/inspect
 import type { ClusterDocument } from '../../src/server/features/nodes/cluster-operations.ts'
 import { useDocument, useMayWrite } from '../app.ts'
 import { Action } from '../parts/action.tsx'
-import { Choice } from '../parts/choice.tsx'
+import { Select } from '../parts/select.tsx'
 import { saveFile } from '../parts/save-file.ts'
-import { Empty } from '../parts/state.tsx'
+import { EmptyState } from '../parts/state.tsx'
 import type { CapturedRequest, CaptureReader } from './capture-reader.ts'
-import { harOf } from './har.ts'
+import { serializeHar } from './har.ts'
 
 const DURATIONS = { '30s': '30 seconds', '1m': 'a minute', '5m': '5 minutes' } as const
 type Duration = keyof typeof DURATIONS
@@ -24,23 +24,23 @@ export function CaptureStart({ reader }: ReaderProps): JSX.Element {
     await reader.start(duration.value)
     return 'Recording is starting on all nodes.'
   }
-  if (!useMayWrite()) return <Empty title="There is no capture for this endpoint." />
+  if (!useMayWrite()) return <EmptyState title="There is no capture for this endpoint." />
   return (
-    <Empty title="Record every request to this endpoint.">
+    <EmptyState title="Record every request to this endpoint.">
       <p>
         All nodes record the endpoint’s requests and their headers, excluding credentials. You can
         view them during the capture and for an hour afterwards.
       </p>
       <div class="tools">
-        <DurationChoice duration={duration} />
+        <DurationSelect duration={duration} />
         <Action label="Start" run={start} />
       </div>
-    </Empty>
+    </EmptyState>
   )
 }
 
 /** A button that replaces a finished capture with a new one. */
-function Again({ reader }: ReaderProps): JSX.Element {
+function RestartCapture({ reader }: ReaderProps): JSX.Element {
   const duration = useSignal<Duration>('1m')
   const start = async (): Promise<string> => {
     await reader.start(duration.value)
@@ -48,19 +48,19 @@ function Again({ reader }: ReaderProps): JSX.Element {
   }
   const question = (
     <>
-      Discard these requests and capture for <DurationChoice duration={duration} />
+      Discard these requests and capture for <DurationSelect duration={duration} />
     </>
   )
-  return <Action label="Capture again" question={question} run={start} />
+  return <Action label="Capture again" confirmation={question} run={start} />
 }
 
-function DurationChoice({ duration }: { readonly duration: Signal<Duration> }): JSX.Element {
+function DurationSelect({ duration }: { readonly duration: Signal<Duration> }): JSX.Element {
   return (
-    <Choice
+    <Select
       label="Duration"
       value={duration.value}
       options={DURATIONS}
-      choose={(chosen) => (duration.value = chosen)}
+      onChange={(selected) => (duration.value = selected)}
     />
   )
 }
@@ -78,7 +78,7 @@ export function CaptureControls({ reader, capture, requests, name }: ControlsPro
   const { value: cluster } = useDocument<ClusterDocument>('/cluster', 2_000)
   const save = (): void => {
     const file = `${name.replaceAll(/[^\w.-]+/g, '-')}.har`
-    saveFile(file, harOf(requests, cluster?.version ?? ''))
+    saveFile(file, serializeHar(requests, cluster?.version ?? ''))
   }
   const stop = async (): Promise<string> => {
     await reader.stop()
@@ -93,7 +93,7 @@ export function CaptureControls({ reader, capture, requests, name }: ControlsPro
       {capture.running ? (
         <Action key="stop" label="Stop" run={stop} />
       ) : (
-        <Again key="again" reader={reader} />
+        <RestartCapture key="again" reader={reader} />
       )}
       <button type="button" disabled={requests.length === 0} onClick={save}>
         Save as HAR
@@ -101,7 +101,7 @@ export function CaptureControls({ reader, capture, requests, name }: ControlsPro
       <Action
         key="delete"
         label="Delete"
-        question="The captured requests will be deleted for all operators."
+        confirmation="The captured requests will be deleted for all operators."
         run={remove}
       />
     </>

@@ -3,12 +3,12 @@ import type { JSX } from 'preact'
 import { useEffect, useMemo } from 'preact/hooks'
 import type { CapturedRequestsDocument } from '../../src/server/features/inspector/capture-operations.ts'
 import { useApp } from '../app.ts'
-import { Choice, choiceOf } from '../parts/choice.tsx'
-import { countOf, countText } from '../parts/quantities.ts'
+import { Select, parseOption } from '../parts/select.tsx'
+import { pluralize, formatCount } from '../parts/quantities.ts'
 import { RequestTable } from '../parts/request-table.tsx'
-import { Empty, Failure, MissingNodes, State } from '../parts/state.tsx'
-import { Age, Until } from '../parts/time.tsx'
-import { hrefOf } from '../router.ts'
+import { EmptyState, ErrorNotice, MissingNodes, StatusIndicator } from '../parts/state.tsx'
+import { Age, TimeUntil } from '../parts/time.tsx'
+import { buildHref } from '../router.ts'
 import { CaptureControls, CaptureStart } from './capture-controls.tsx'
 import { type CapturedRequest, CaptureReader } from './capture-reader.ts'
 import type { CommandEndpoint } from './client-commands.ts'
@@ -16,7 +16,7 @@ import { RequestRow } from './request-row.tsx'
 import { STATUSES } from './requests-page.tsx'
 
 /** How many rows are shown initially, and added by each click on "Show more". */
-const ROWS = 200
+const PAGE_SIZE = 200
 
 interface CapturePageProps {
   readonly endpoint: Required<CommandEndpoint>
@@ -27,46 +27,51 @@ export function CapturePage({ endpoint }: CapturePageProps): JSX.Element {
   const { api, router } = useApp()
   const { id, tenantId } = endpoint
   const reader = useMemo(() => new CaptureReader(api, { id, tenantId }), [api, id, tenantId])
-  useEffect(() => reader.open(), [reader])
+  useEffect(() => reader.startPolling(), [reader])
   const capture = reader.capture.value
-  const status = choiceOf(STATUSES, router.route.value.query.get('status'), '')
-  const matching = reader.requests.value.filter((request) =>
+  const status = parseOption(STATUSES, router.route.value.query.get('status'), '')
+  const matchingRequests = reader.requests.value.filter((request) =>
     String(request.status).startsWith(status.slice(0, 1)),
   )
   return (
     <>
       <header class="title">
         <h1>
-          <a class="parent" href={hrefOf(['endpoints'])}>
+          <a class="parent" href={buildHref(['endpoints'])}>
             Endpoints
           </a>{' '}
           /{' '}
-          <a class="parent" href={hrefOf(['endpoints', id], { tenant: tenantId })}>
+          <a class="parent" href={buildHref(['endpoints', id], { tenant: tenantId })}>
             {id}
           </a>{' '}
           / Capture
         </h1>
-        {capture !== undefined && <Progress capture={capture} />}
+        {capture !== undefined && <CaptureStatus capture={capture} />}
       </header>
-      <Failure failure={reader.failure.value} />
+      <ErrorNotice failure={reader.failure.value} />
       {reader.isMissing.value && <CaptureStart reader={reader} />}
       {capture !== undefined && (
         <>
           <div class="tools">
-            <Choice
+            <Select
               label="Status"
               value={status}
               options={STATUSES}
-              choose={(chosen) => router.setQuery({ status: chosen })}
+              onChange={(selected) => router.setQuery({ status: selected })}
             />
-            <CaptureControls reader={reader} capture={capture} requests={matching} name={id} />
-            <span class="label count">{countOf(matching.length, 'request')}</span>
+            <CaptureControls
+              reader={reader}
+              capture={capture}
+              requests={matchingRequests}
+              name={id}
+            />
+            <span class="label count">{pluralize(matchingRequests.length, 'request')}</span>
           </div>
           <MissingNodes nodes={capture.missing_nodes} />
-          <Remarks capture={capture} />
+          <CaptureNotes capture={capture} />
           <Requests
             key={`${capture.since} ${status}`}
-            requests={matching}
+            requests={matchingRequests}
             isRunning={capture.running}
           />
         </>
@@ -75,30 +80,30 @@ export function CapturePage({ endpoint }: CapturePageProps): JSX.Element {
   )
 }
 
-function Progress({ capture }: { readonly capture: CapturedRequestsDocument }): JSX.Element {
+function CaptureStatus({ capture }: { readonly capture: CapturedRequestsDocument }): JSX.Element {
   const { running, until, kept_until: keptUntil } = capture
   if (running) {
     return (
-      <State tone="good">
-        Recording on all nodes; ends <Until time={until} />
-      </State>
+      <StatusIndicator tone="good">
+        Recording on all nodes; ends <TimeUntil time={until} />
+      </StatusIndicator>
     )
   }
   return (
-    <State tone="idle">
-      Ended <Age of={until} /> ago; will be deleted <Until time={keptUntil} />
-    </State>
+    <StatusIndicator tone="idle">
+      Ended <Age since={until} /> ago; will be deleted <TimeUntil time={keptUntil} />
+    </StatusIndicator>
   )
 }
 
 /** Notes on what the capture is missing: dropped requests and bodies. */
-function Remarks({ capture }: { readonly capture: CapturedRequestsDocument }): JSX.Element {
+function CaptureNotes({ capture }: { readonly capture: CapturedRequestsDocument }): JSX.Element {
   const { dropped, bodies } = capture
   return (
     <>
       {dropped > 0 && (
         <p class="notice">
-          {countText(dropped)} older requests were dropped: nodes keep at most 5,000 or 8 MiB.
+          {formatCount(dropped)} older requests were dropped: nodes keep at most 5,000 or 8 MiB.
         </p>
       )}
       {!bodies && (
@@ -116,45 +121,45 @@ interface RequestsProps {
 }
 
 function Requests({ requests, isRunning }: RequestsProps): JSX.Element {
-  const open = useSignal<number | undefined>(undefined)
-  const rows = useSignal(ROWS)
+  const expandedKey = useSignal<number | undefined>(undefined)
+  const rowLimit = useSignal(PAGE_SIZE)
   /** The list as it was when a row was expanded, so that new requests don't scroll the row away. */
-  const held = useSignal<readonly CapturedRequest[] | undefined>(undefined)
+  const frozenRequests = useSignal<readonly CapturedRequest[] | undefined>(undefined)
   if (requests.length === 0) {
     return isRunning ? (
-      <Empty title="Waiting for the next request.">
+      <EmptyState title="Waiting for the next request.">
         <p>Requests appear here when they complete, and connections when they open.</p>
-      </Empty>
+      </EmptyState>
     ) : (
-      <Empty title="No requests were recorded." />
+      <EmptyState title="No requests were recorded." />
     )
   }
   const toggle = (key: number): void => {
-    const isOpening = open.value !== key
-    open.value = isOpening ? key : undefined
-    held.value = isOpening ? (held.value ?? requests) : undefined
+    const isOpening = expandedKey.value !== key
+    expandedKey.value = isOpening ? key : undefined
+    frozenRequests.value = isOpening ? (frozenRequests.value ?? requests) : undefined
   }
-  const shown = held.value ?? requests
-  const newer = requests.length - shown.length
+  const visibleRequests = frozenRequests.value ?? requests
+  const newerCount = requests.length - visibleRequests.length
   return (
     <>
-      {newer > 0 && (
-        <p class="label remark">Close the row to see {countOf(newer, 'newer request')}.</p>
+      {newerCount > 0 && (
+        <p class="label remark">Close the row to see {pluralize(newerCount, 'newer request')}.</p>
       )}
-      <RequestTable isOfOneEndpoint moreColumns={['Node']}>
-        {shown.slice(0, rows.value).map((request) => (
+      <RequestTable hidesEndpoint moreColumns={['Node']}>
+        {visibleRequests.slice(0, rowLimit.value).map((request) => (
           <RequestRow
             key={request.key}
             request={request}
-            isOfOneEndpoint
-            isOpen={open.value === request.key}
-            toggle={() => toggle(request.key)}
+            hidesEndpoint
+            isOpen={expandedKey.value === request.key}
+            onToggle={() => toggle(request.key)}
           />
         ))}
       </RequestTable>
-      {shown.length > rows.value && (
+      {visibleRequests.length > rowLimit.value && (
         <p class="more">
-          <button type="button" onClick={() => (rows.value += ROWS)}>
+          <button type="button" onClick={() => (rowLimit.value += PAGE_SIZE)}>
             Show more
           </button>
         </p>

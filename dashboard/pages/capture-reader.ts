@@ -8,14 +8,14 @@ import type { ApiClient, ApiFailure } from '../api/api-client.ts'
 import type { LoggedRequest } from './request-log.ts'
 
 /** How many requests the page keeps. Older ones are dropped. */
-const KEPT_MAX = 5_000
+const REQUESTS_MAX = 5_000
 
 /** The polling intervals while the capture is running and after it has finished. */
-const RUNNING_MS = 1_000
-const OVER_MS = 5_000
+const RUNNING_POLL_MS = 1_000
+const FINISHED_POLL_MS = 5_000
 
 /** How long a new capture may take to reach the other nodes. A 404 in that time is ignored. */
-const SPREAD_MS = 3_000
+const PROPAGATION_MS = 3_000
 
 export type CapturedRequest = LoggedRequest & CapturedRequestDocument
 
@@ -33,10 +33,10 @@ export class CaptureReader {
   private readonly api: ApiClient
   private timer: number | undefined
   private cursor = ''
-  private count = 0
+  private nextKey = 0
   private startedAtMs = -Infinity
   /** Incremented for each poll, so that responses to superseded polls can be ignored. */
-  private question = 0
+  private generation = 0
 
   constructor(api: ApiClient, { id, tenantId }: { id: string; tenantId: string }) {
     this.api = api
@@ -46,93 +46,93 @@ export class CaptureReader {
   }
 
   /** Starts polling. Returns a function that stops it. */
-  open(): () => void {
-    document.addEventListener('visibilitychange', this.wake)
-    this.wake()
+  startPolling(): () => void {
+    document.addEventListener('visibilitychange', this.pollIfVisible)
+    this.pollIfVisible()
     return () => {
-      document.removeEventListener('visibilitychange', this.wake)
+      document.removeEventListener('visibilitychange', this.pollIfVisible)
       clearTimeout(this.timer)
-      this.question += 1
+      this.generation += 1
     }
   }
 
   async start(duration: string): Promise<void> {
     await this.api.call<CaptureDocument>('POST', this.path(), { for: duration })
     this.startedAtMs = performance.now()
-    this.forget()
-    this.wake()
+    this.reset()
+    this.pollIfVisible()
   }
 
   async stop(): Promise<void> {
     await this.api.call('POST', this.path('/stop'))
-    this.wake()
+    this.pollIfVisible()
   }
 
   async delete(): Promise<void> {
     await this.api.call('DELETE', this.path())
     this.startedAtMs = -Infinity
-    this.forget()
-    this.wake()
+    this.reset()
+    this.pollIfVisible()
   }
 
-  private readonly wake = (): void => {
+  private readonly pollIfVisible = (): void => {
     clearTimeout(this.timer)
-    if (!document.hidden) void this.read()
+    if (!document.hidden) void this.poll()
   }
 
-  private async read(): Promise<void> {
-    const question = ++this.question
-    const isOld = (): boolean => question !== this.question
-    let delayMs = OVER_MS
+  private async poll(): Promise<void> {
+    const generation = ++this.generation
+    const isStale = (): boolean => generation !== this.generation
+    let delayMs = FINISHED_POLL_MS
     try {
       const path = `${this.path()}&cursor=${this.cursor}`
-      const found = await this.api.call<CapturedRequestsDocument>('GET', path)
-      if (isOld()) return
-      this.receive(found)
-      if (found.running) delayMs = RUNNING_MS
-      if (found.next !== undefined) delayMs = 0
+      const page = await this.api.call<CapturedRequestsDocument>('GET', path)
+      if (isStale()) return
+      this.handlePage(page)
+      if (page.running) delayMs = RUNNING_POLL_MS
+      if (page.next !== undefined) delayMs = 0
     } catch (error) {
-      if (isOld()) return
-      this.fail(error as ApiFailure)
-      if (this.isSpreading) delayMs = RUNNING_MS
+      if (isStale()) return
+      this.handleFailure(error as ApiFailure)
+      if (this.isPropagating) delayMs = RUNNING_POLL_MS
     }
-    this.timer = window.setTimeout(this.wake, delayMs)
+    this.timer = window.setTimeout(this.pollIfVisible, delayMs)
   }
 
-  private receive(found: CapturedRequestsDocument): void {
+  private handlePage(page: CapturedRequestsDocument): void {
     batch(() => {
       // A different start time means that an operator has started a new capture.
-      if (this.capture.value?.since !== found.since) this.forget()
-      const added = found.requests
-        .map((request) => ({ ...request, key: this.count++ }))
+      if (this.capture.value?.since !== page.since) this.reset()
+      const added = page.requests
+        .map((request) => ({ ...request, key: this.nextKey++ }))
         .toReversed()
       if (added.length > 0) {
         this.requests.value = [...added, ...this.requests.value]
           .sort((a, b) => b.time.localeCompare(a.time))
-          .slice(0, KEPT_MAX)
+          .slice(0, REQUESTS_MAX)
       }
-      this.cursor = found.latest
-      this.capture.value = found
+      this.cursor = page.latest
+      this.capture.value = page
       this.failure.value = undefined
       this.isMissing.value = false
     })
   }
 
-  private fail(failure: ApiFailure): void {
+  private handleFailure(failure: ApiFailure): void {
     const isMissing = failure.status === 404
-    if (isMissing && this.isSpreading) return
+    if (isMissing && this.isPropagating) return
     batch(() => {
-      if (isMissing) this.forget()
+      if (isMissing) this.reset()
       this.isMissing.value = isMissing
       this.failure.value = isMissing ? undefined : failure
     })
   }
 
-  private get isSpreading(): boolean {
-    return performance.now() - this.startedAtMs < SPREAD_MS
+  private get isPropagating(): boolean {
+    return performance.now() - this.startedAtMs < PROPAGATION_MS
   }
 
-  private forget(): void {
+  private reset(): void {
     this.cursor = ''
     batch(() => {
       this.capture.value = undefined

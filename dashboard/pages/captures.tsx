@@ -4,9 +4,9 @@ import type {
   CapturesDocument,
 } from '../../src/server/features/inspector/capture-operations.ts'
 import { useDocument, useMayWrite } from '../app.ts'
-import { State } from '../parts/state.tsx'
-import { Age, Until } from '../parts/time.tsx'
-import { hrefOf } from '../router.ts'
+import { StatusIndicator } from '../parts/state.tsx'
+import { Age, TimeUntil } from '../parts/time.tsx'
+import { buildHref } from '../router.ts'
 import type { CommandEndpoint } from './client-commands.ts'
 
 function useCaptures(): readonly CaptureDocument[] {
@@ -21,13 +21,13 @@ export function CaptureLink({ endpoint }: { endpoint: Required<CommandEndpoint> 
   )
   if (!useMayWrite() && capture === undefined) return null
   return (
-    <a class="button capture" href={hrefOf(['endpoints', id, 'capture'], { tenant: tenantId })}>
+    <a class="button capture" href={buildHref(['endpoints', id, 'capture'], { tenant: tenantId })}>
       {capture === undefined ? (
         'Capture requests'
       ) : capture.running ? (
-        <State tone="good">
-          Capture ends <Until time={capture.until} />
-        </State>
+        <StatusIndicator tone="good">
+          Capture ends <TimeUntil time={capture.until} />
+        </StatusIndicator>
       ) : (
         'Captured requests'
       )}
@@ -43,18 +43,18 @@ export function CaptureList(): JSX.Element | null {
     <ul class="captures" aria-label="Captures">
       {captures.map(({ endpoint_id: id, tenant_id: tenant, running, until }) => (
         <li key={JSON.stringify([tenant, id])}>
-          <State tone={running ? 'good' : 'idle'}>
-            <a href={hrefOf(['endpoints', id, 'capture'], { tenant })}>Capture of {id}</a>{' '}
+          <StatusIndicator tone={running ? 'good' : 'idle'}>
+            <a href={buildHref(['endpoints', id, 'capture'], { tenant })}>Capture of {id}</a>{' '}
             {running ? (
               <>
-                ends <Until time={until} />
+                ends <TimeUntil time={until} />
               </>
             ) : (
               <>
-                ended <Age of={until} /> ago
+                ended <Age since={until} /> ago
               </>
             )}
-          </State>
+          </StatusIndicator>
         </li>
       ))}
     </ul>

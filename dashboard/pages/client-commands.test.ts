@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { ClientCommands, localPortOf } from './client-commands.ts'
+import { ClientCommands, pickLocalPort } from './client-commands.ts'
 
 const PORT = { port: 8000, tls: false, needs_token: false }
 
@@ -55,6 +55,6 @@ test.each([
   expect(commands(WILDCARD).forward(endpoint, 5432, target)).toBe(`piko forward tcp ${rest}`)
 })
 
-test('localPortOf: avoids privileged ports', () => {
-  expect(['db:5432', '[fd00::7]:22'].map(localPortOf)).toEqual([5432, 10_022])
+test('pickLocalPort: avoids privileged ports', () => {
+  expect(['db:5432', '[fd00::7]:22'].map(pickLocalPort)).toEqual([5432, 10_022])
 })

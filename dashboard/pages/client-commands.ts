@@ -2,7 +2,7 @@ import type {
   AddressesDocument,
   PortAddressDocument,
 } from '../../src/server/features/nodes/addresses.ts'
-import { shellWord } from '../../src/std/shell-word.ts'
+import { shellQuote } from '../../src/std/shell-quote.ts'
 
 /** Identifies the endpoint that a command refers to. */
 export interface CommandEndpoint {
@@ -10,7 +10,7 @@ export interface CommandEndpoint {
   readonly tenantId?: string
 }
 
-interface EnrollingAgent {
+interface EnrollmentOptions {
   readonly name: string
   readonly endpointId: string
   /** What the agent exposes: a local HTTP port, or a network with this allowlist entry. */
@@ -43,34 +43,34 @@ export class ClientCommands {
    */
   curl({ id, tenantId = '' }: CommandEndpoint): string {
     const { proxy } = this.addresses
-    const url = this.urlOf(proxy)
-    const isLabel = /^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(id)
-    const token = proxy.needs_token ? ' -H "x-piko-authorization: Bearer $TOKEN"' : ''
-    if (url.includes('*.') && isLabel && tenantId === '') {
-      return `curl ${url.replace('*', id)}${token}`
+    const url = this.getPortUrl(proxy)
+    const isDnsLabel = /^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(id)
+    const tokenHeader = proxy.needs_token ? ' -H "x-piko-authorization: Bearer $TOKEN"' : ''
+    if (url.includes('*.') && isDnsLabel && tenantId === '') {
+      return `curl ${url.replace('*', id)}${tokenHeader}`
     }
-    const name = ` -H ${shellWord(`x-piko-endpoint: ${id}`)}`
-    const tenant = tenantId === '' ? '' : ` -H ${shellWord(`x-piko-tenant-id: ${tenantId}`)}`
-    return `curl ${url.replace('*.', '')}${name}${tenant}${token}`
+    const endpointHeader = ` -H ${shellQuote(`x-piko-endpoint: ${id}`)}`
+    const tenantHeader = tenantId === '' ? '' : ` -H ${shellQuote(`x-piko-tenant-id: ${tenantId}`)}`
+    return `curl ${url.replace('*.', '')}${endpointHeader}${tenantHeader}${tokenHeader}`
   }
 
   /** Builds a command that forwards a local port to a TCP endpoint, or to a network's `target`. */
   forward({ id, tenantId }: CommandEndpoint, port: number, target?: string): string {
-    const flags = target === undefined ? [] : [`--target ${shellWord(target)}`]
-    const all = [...flags, ...this.connectFlags('proxy', tenantId)]
-    return commandParts('piko forward tcp', [String(port), id], all).join(' ')
+    const flags = target === undefined ? [] : [`--target ${shellQuote(target)}`]
+    const allFlags = [...flags, ...this.connectFlags('proxy', tenantId)]
+    return buildCommandParts('piko forward tcp', [String(port), id], allFlags).join(' ')
   }
 
   /** Builds a command that runs a local SOCKS proxy for all targets of a network. */
   socks({ id, tenantId }: CommandEndpoint): string {
     const flags = this.connectFlags('proxy', tenantId)
-    return commandParts('piko forward socks', ['1080', id], flags).join(' ')
+    return buildCommandParts('piko forward socks', ['1080', id], flags).join(' ')
   }
 
   /** Builds a command that runs an agent for the HTTP service on a local port. */
   agent({ id, tenantId }: CommandEndpoint, port: number): string {
     const flags = this.connectFlags('upstream', tenantId)
-    return commandParts('piko agent http', [id, String(port)], flags).join(' ')
+    return buildCommandParts('piko agent http', [id, String(port)], flags).join(' ')
   }
 
   /**
@@ -78,40 +78,40 @@ export class ClientCommands {
    * the tenant. If the node serves downloads, the command downloads Piko and installs it as a
    * service.
    */
-  enrollingAgent({ name, endpointId, serves }: EnrollingAgent): string {
-    const url = this.urlOf(this.addresses.upstream)
-    const installs = this.addresses.downloads === true
+  enrollAgent({ name, endpointId, serves }: EnrollmentOptions): string {
+    const url = this.getPortUrl(this.addresses.upstream)
+    const usesInstaller = this.addresses.downloads === true
     const [kind, operands, allow] =
       'port' in serves
         ? ['http', [endpointId, String(serves.port)], []]
-        : ['network', [endpointId], [`--allow ${shellWord(serves.allow)}`]]
+        : ['network', [endpointId], [`--allow ${shellQuote(serves.allow)}`]]
     const flags = [
       ...allow,
-      `--connect.name ${shellWord(name)}`,
+      `--connect.name ${shellQuote(name)}`,
       `--connect.join-key-file ${JOIN_KEY_FILE}`,
     ]
-    if (installs) {
-      const script = shellWord(`${url.replace(/\/+$/, '')}/piko/v1/install.sh`)
-      const start = `curl -fsSL ${script} | sudo sh -s --`
-      return [start, ...commandParts(kind, operands, flags)].join(' \\\n  ')
+    if (usesInstaller) {
+      const script = shellQuote(`${url.replace(/\/+$/, '')}/piko/v1/install.sh`)
+      const command = `curl -fsSL ${script} | sudo sh -s --`
+      return [command, ...buildCommandParts(kind, operands, flags)].join(' \\\n  ')
     }
     flags.push(
-      `--connect.url ${shellWord(url)}`,
-      `--state-dir ~/.local/state/piko/${shellWord(name)}`,
+      `--connect.url ${shellQuote(url)}`,
+      `--state-dir ~/.local/state/piko/${shellQuote(name)}`,
     )
-    return commandParts(`piko agent ${kind}`, operands, flags).join(' \\\n  ')
+    return buildCommandParts(`piko agent ${kind}`, operands, flags).join(' \\\n  ')
   }
 
   private connectFlags(name: 'proxy' | 'upstream', tenantId = ''): string[] {
     const port = this.addresses[name]
     return [
-      `--connect.url ${shellWord(this.urlOf(port).replace('*.', ''))}`,
-      ...(tenantId === '' ? [] : [`--connect.tenant-id ${shellWord(tenantId)}`]),
+      `--connect.url ${shellQuote(this.getPortUrl(port).replace('*.', ''))}`,
+      ...(tenantId === '' ? [] : [`--connect.tenant-id ${shellQuote(tenantId)}`]),
       ...(port.needs_token ? ['--connect.token "$TOKEN"'] : []),
     ]
   }
 
-  private urlOf({ url, port, tls }: PortAddressDocument): string {
+  private getPortUrl({ url, port, tls }: PortAddressDocument): string {
     return url ?? `${tls ? 'https' : 'http'}://${this.hostname}:${port}`
   }
 }
@@ -120,15 +120,15 @@ export class ClientCommands {
  * Splits a command into parts. Agents choose their endpoint ids, so if an operand starts with `-`,
  * the operands go after `--`, where they cannot be mistaken for flags.
  */
-function commandParts(start: string, operands: readonly string[], flags: readonly string[]) {
-  const words = operands.map(shellWord).join(' ')
+function buildCommandParts(command: string, operands: readonly string[], flags: readonly string[]) {
+  const words = operands.map(shellQuote).join(' ')
   return operands.some((operand) => operand.startsWith('-'))
-    ? [start, ...flags, `-- ${words}`]
-    : [`${start} ${words}`, ...flags]
+    ? [command, ...flags, `-- ${words}`]
+    : [`${command} ${words}`, ...flags]
 }
 
 /** Picks a local port for a target such as `db:5432`. Privileged ports are shifted by 10,000. */
-export function localPortOf(target: string): number {
+export function pickLocalPort(target: string): number {
   const port = Number(target.slice(target.lastIndexOf(':') + 1))
   return port < 1_024 ? port + 10_000 : port
 }

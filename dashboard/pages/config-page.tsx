@@ -2,15 +2,15 @@ import type { JSX } from 'preact'
 import type {
   ConfigDocument,
   SettingDocument,
-} from '../../src/server/features/nodes/shown-config.ts'
+} from '../../src/server/features/nodes/effective-config.ts'
 import { useApp, useDocument } from '../app.ts'
-import { Choice } from '../parts/choice.tsx'
+import { Select } from '../parts/select.tsx'
 import { DataTable, type Column } from '../parts/data-table.tsx'
 import { SearchField } from '../parts/search-field.tsx'
-import { Empty, Failure } from '../parts/state.tsx'
+import { EmptyState, ErrorNotice } from '../parts/state.tsx'
 import { Age } from '../parts/time.tsx'
 
-const SHOWN = { set: 'Non-default settings', all: 'All settings' } as const
+const FILTERS = { set: 'Non-default settings', all: 'All settings' } as const
 
 const SOURCES = { flag: 'Flag', file: 'File', default: 'Default' } as const
 
@@ -20,10 +20,12 @@ export function ConfigPage(): JSX.Element {
   const { query } = router.route.value
   const { value, failure } = useDocument<ConfigDocument>('/config', 60_000)
   const q = (query.get('q') ?? '').toLowerCase()
-  const hasDefaults = query.get('shown') === 'all' || q !== ''
-  const settings = (value?.settings ?? []).filter(({ name, source, needs_restart: isWaiting }) => {
-    return name.includes(q) && (hasDefaults || source !== 'default' || isWaiting)
-  })
+  const includesDefaults = query.get('shown') === 'all' || q !== ''
+  const settings = (value?.settings ?? []).filter(
+    ({ name, source, needs_restart: needsRestart }) => {
+      return name.includes(q) && (includesDefaults || source !== 'default' || needsRestart)
+    },
+  )
   return (
     <>
       <header class="title">
@@ -31,35 +33,37 @@ export function ConfigPage(): JSX.Element {
         <SearchField
           label="Setting"
           value={query.get('q') ?? ''}
-          search={(text) => router.setQuery({ q: text })}
+          onSearch={(text) => router.setQuery({ q: text })}
         />
-        <Choice
+        <Select
           label="Settings"
-          value={hasDefaults ? 'all' : 'set'}
-          options={SHOWN}
-          choose={(shown) => router.setQuery({ shown, q: undefined })}
+          value={includesDefaults ? 'all' : 'set'}
+          options={FILTERS}
+          onChange={(shown) => router.setQuery({ shown, q: undefined })}
         />
         {value !== undefined && (
           <span class="label count">
-            node {value.node_id}, loaded <Age of={value.loaded_at} /> ago
+            node {value.node_id}, loaded <Age since={value.loaded_at} /> ago
           </span>
         )}
       </header>
-      <Failure failure={failure} />
+      <ErrorNotice failure={failure} />
       {settings.length > 0 && (
         <DataTable
           caption="Settings"
           columns={COLUMNS}
           rows={settings}
-          keyOf={({ name }) => name}
+          getRowKey={({ name }) => name}
         />
       )}
       {value !== undefined && settings.length === 0 && (
-        <Empty title={q === '' ? 'This node uses only default settings.' : 'No matching settings.'}>
+        <EmptyState
+          title={q === '' ? 'This node uses only default settings.' : 'No matching settings.'}
+        >
           <p>
             For a description of all settings, run <code>piko help server</code>
           </p>
-        </Empty>
+        </EmptyState>
       )}
     </>
   )
@@ -67,20 +71,20 @@ export function ConfigPage(): JSX.Element {
 
 const COLUMNS: readonly Column<SettingDocument>[] = [
   { title: 'Setting', cell: ({ name }) => <code class="word">{name}</code> },
-  { title: 'Value', cell: ({ value }) => <code>{valueText(value)}</code> },
+  { title: 'Value', cell: ({ value }) => <code>{formatValue(value)}</code> },
   {
     title: 'Source',
-    cell: ({ source, needs_restart: isWaiting }) => (
+    cell: ({ source, needs_restart: needsRestart }) => (
       <>
         {SOURCES[source]}
-        {isWaiting && <span class="detail error">Changed in the file; restart the node</span>}
+        {needsRestart && <span class="detail error">Changed in the file; restart the node</span>}
       </>
     ),
   },
   { title: 'Changes apply', cell: ({ reloads }) => (reloads ? 'Immediately' : 'After a restart') },
 ]
 
-function valueText(value: unknown): string {
+function formatValue(value: unknown): string {
   if (typeof value === 'string') return value
   const isPlainList = Array.isArray(value) && value.every((item) => typeof item !== 'object')
   if (isPlainList) return value.join(', ')

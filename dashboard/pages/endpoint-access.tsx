@@ -40,7 +40,12 @@ export function EndpointAccess({ endpoint }: AccessProps): JSX.Element {
         )}
       </p>
       {rules.length > 0 && (
-        <DataTable caption="Rules" columns={columns} rows={rules} keyOf={(r) => String(r.number)} />
+        <DataTable
+          caption="Rules"
+          columns={columns}
+          rows={rules}
+          getRowKey={(r) => String(r.number)}
+        />
       )}
     </section>
   )

@@ -7,8 +7,8 @@ import type {
 } from '../../src/server/features/blocks/blocks.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Action } from '../parts/action.tsx'
-import { Choice } from '../parts/choice.tsx'
-import { Until } from '../parts/time.tsx'
+import { Select } from '../parts/select.tsx'
+import { TimeUntil } from '../parts/time.tsx'
 import type { CommandEndpoint } from './client-commands.ts'
 
 const DURATIONS = {
@@ -19,24 +19,24 @@ const DURATIONS = {
 } as const
 type Duration = keyof typeof DURATIONS
 
-export interface ShownBlock {
+export interface BlockState {
   /** Undefined if the endpoint is not blocked. */
   readonly value: BlockDocument | undefined
   readonly refresh: () => void
 }
 
 /** Polls the block list and returns the endpoint's block, if any. */
-export function useBlock({ id, tenantId }: Required<CommandEndpoint>): ShownBlock {
+export function useBlock({ id, tenantId }: Required<CommandEndpoint>): BlockState {
   const { value, refresh } = useDocument<BlocksDocument>('/blocks', 5_000)
-  const found = value?.blocks.find((block) => {
+  const activeBlock = value?.blocks.find((block) => {
     return block.endpoint_id === id && block.tenant_id === tenantId
   })
-  return { value: found, refresh }
+  return { value: activeBlock, refresh }
 }
 
 interface BlockProps {
   readonly endpoint: Required<CommandEndpoint>
-  readonly block: ShownBlock
+  readonly block: BlockState
 }
 
 /** Shows a button that temporarily blocks an endpoint or, if it is blocked, a notice. */
@@ -45,12 +45,12 @@ export function EndpointBlock({ endpoint, block }: BlockProps): JSX.Element {
   const duration = useSignal<Duration>('1h')
   const tenant = endpoint.tenantId === '' ? '' : `?tenant=${encodeURIComponent(endpoint.tenantId)}`
   const path = `/endpoints/${encodeURIComponent(endpoint.id)}/block${tenant}`
-  const begin = async (): Promise<string> => {
+  const startBlock = async (): Promise<string> => {
     await api.call<BlockedDocument>('POST', path, { for: duration.value })
     block.refresh()
     return 'Blocked.'
   }
-  const end = async (): Promise<string> => {
+  const unblock = async (): Promise<string> => {
     await api.call('DELETE', path)
     block.refresh()
     return 'Its agents will reconnect within 10 s.'
@@ -60,23 +60,23 @@ export function EndpointBlock({ endpoint, block }: BlockProps): JSX.Element {
     return (
       <div class="notice row">
         <p>
-          An operator blocked this endpoint. Clients get 403 and agents are rejected. The block expires{' '}
-          <Until time={until} />.{reason !== undefined && ` Reason: ${reason}`}
+          An operator blocked this endpoint. Clients get 403 and agents are rejected. The block
+          expires <TimeUntil time={until} />.{reason !== undefined && ` Reason: ${reason}`}
         </p>
-        <Action key="end" label="Unblock" run={end} />
+        <Action key="end" label="Unblock" run={unblock} />
       </div>
     )
   }
   const question = (
     <>
       Clients get 403 and agents are rejected for{' '}
-      <Choice
+      <Select
         label="Duration"
         value={duration.value}
         options={DURATIONS}
-        choose={(chosen) => (duration.value = chosen)}
+        onChange={(chosen) => (duration.value = chosen)}
       />
     </>
   )
-  return <Action key="begin" label="Block" question={question} run={begin} />
+  return <Action key="begin" label="Block" confirmation={question} run={startBlock} />
 }

@@ -6,17 +6,17 @@ import type { TrafficDocument } from '../../src/server/features/traffic/traffic-
 import { useApp, useDocument } from '../app.ts'
 import { Command } from '../parts/command.tsx'
 import { FailureCauses } from '../parts/failure-causes.tsx'
-import { Empty, Failure, MissingNodes, State } from '../parts/state.tsx'
+import { EmptyState, ErrorNotice, MissingNodes, StatusIndicator } from '../parts/state.tsx'
 import { Age } from '../parts/time.tsx'
 import { TrafficCharts } from '../parts/traffic-charts.tsx'
-import { hrefOf } from '../router.ts'
+import { buildHref } from '../router.ts'
 import { CaptureLink } from './captures.tsx'
 import { CapturePage } from './capture-page.tsx'
-import { ClientCommands, type CommandEndpoint, localPortOf } from './client-commands.ts'
-import { recentFailures } from './health.ts'
+import { ClientCommands, type CommandEndpoint, pickLocalPort } from './client-commands.ts'
+import { getRecentErrorRate } from './health.ts'
 import { EndpointAccess } from './endpoint-access.tsx'
 import { EndpointBlock, useBlock } from './endpoint-block.tsx'
-import { AllowList, Replicas, ServiceTarget } from './endpoint-network.tsx'
+import { Allowlist, Replicas, ServiceTarget } from './endpoint-network.tsx'
 import { EndpointPorts } from './endpoint-ports.tsx'
 import {
   type ServicesDocument,
@@ -52,25 +52,24 @@ function EndpointView({ endpoint }: ViewProps): JSX.Element {
     `/traffic?endpoint=${name}${tenant}`,
     5_000,
   )
-  const { service, isKnown } = useService(endpoint)
+  const { service, isLoaded } = useService(endpoint)
   const { value: services } = useServices({ via: id, tenant: tenantId })
   const block = useBlock(endpoint)
-  const isUnknown = failure?.status === 404
-  const found = isUnknown ? undefined : value
-  // An endpoint is a network if its agents say so or, while it is offline, if network services
-  // route through it.
+  const isNotFound = failure?.status === 404
+  const detail = isNotFound ? undefined : value
+  // An endpoint is a network if its agents say so or, while offline, if services route through it.
   const isNetwork =
-    found?.network !== undefined ||
-    (found?.state !== 'online' && services?.services[0] !== undefined)
+    detail?.network !== undefined ||
+    (detail?.state !== 'online' && services?.services[0] !== undefined)
   const hasTraffic = traffic?.points.some(({ requests }) => requests > 0) === true
-  const isPlain = isKnown && !service && !isNetwork
-  const isShown = hasTraffic || (isPlain && !isUnknown)
-  const isNothing = isUnknown && isPlain && block.value === undefined
+  const isPlainEndpoint = isLoaded && !service && !isNetwork
+  const showsTraffic = hasTraffic || (isPlainEndpoint && !isNotFound)
+  const isUnregistered = isNotFound && isPlainEndpoint && block.value === undefined
   return (
     <>
       <header class="title">
         <h1>
-          <a class="parent" href={hrefOf(['endpoints'])}>
+          <a class="parent" href={buildHref(['endpoints'])}>
             Endpoints
           </a>{' '}
           / {id}
@@ -78,31 +77,34 @@ function EndpointView({ endpoint }: ViewProps): JSX.Element {
           {(isNetwork || service) && <span class="tag">{service ? 'Service' : 'Network'}</span>}
         </h1>
         {service && <ServiceState service={service} />}
-        {!service && isKnown && found && <Presence endpoint={found} traffic={traffic} />}
-        {isNetwork && isUnknown && <State tone="bad">Offline</State>}
+        {!service && isLoaded && detail && <EndpointStatus endpoint={detail} traffic={traffic} />}
+        {isNetwork && isNotFound && <StatusIndicator tone="bad">Offline</StatusIndicator>}
         {!isNetwork && service?.protocol !== 'tcp' && <CaptureLink endpoint={endpoint} />}
         <EndpointBlock endpoint={endpoint} block={block} />
       </header>
-      {!isUnknown && <Failure failure={failure} />}
-      {isNothing && <Unknown endpoint={endpoint} />}
-      {service && <Service endpoint={endpoint} service={service} />}
-      {isNetwork && <Network endpoint={endpoint} found={found} services={services} />}
-      {traffic !== undefined && isShown && <TrafficCharts traffic={traffic} />}
-      {found !== undefined && (
+      {!isNotFound && <ErrorNotice failure={failure} />}
+      {isUnregistered && <UnregisteredEndpoint endpoint={endpoint} />}
+      {service && <ServiceDetails endpoint={endpoint} service={service} />}
+      {isNetwork && <NetworkDetails endpoint={endpoint} detail={detail} services={services} />}
+      {traffic !== undefined && showsTraffic && <TrafficCharts traffic={traffic} />}
+      {detail !== undefined && (
         <section>
           <h2>{service ? 'Network tunnels' : 'Tunnels'}</h2>
-          <MissingNodes nodes={found.missing_nodes} />
-          <TunnelTable tunnels={found.connected} changed={refresh} />
+          <MissingNodes nodes={detail.missing_nodes} />
+          <TunnelTable tunnels={detail.connected} onChange={refresh} />
         </section>
       )}
       <EndpointPorts endpoint={endpoint} />
       <EndpointAccess endpoint={endpoint} />
-      {isShown && (
+      {showsTraffic && (
         <div class="columns">
           <Failures endpoint={endpoint} traffic={traffic} />
-          {isPlain && (
+          {isPlainEndpoint && (
             <section>
-              <WayIn endpoint={endpoint} port={found?.connected[0]?.tcp_only ? 7000 : undefined} />
+              <ConnectInstructions
+                endpoint={endpoint}
+                port={detail?.connected[0]?.tcp_only ? 7000 : undefined}
+              />
             </section>
           )}
         </div>
@@ -116,16 +118,19 @@ function Failures({ endpoint, traffic }: ViewProps & { traffic: TrafficDocument 
   return (
     <section>
       <h2>Failure causes, last 15 min</h2>
-      {traffic !== undefined && <FailureCauses of={traffic} />}
+      {traffic !== undefined && <FailureCauses outcomes={traffic} />}
       <p>
-        <a href={hrefOf(['requests'], { endpoint: id, tenant: tenantId })}>View live requests</a>
+        <a href={buildHref(['requests'], { endpoint: id, tenant: tenantId })}>View live requests</a>
       </p>
     </section>
   )
 }
 
-function Service({ endpoint, service }: ViewProps & { service: ServiceDocument }): JSX.Element {
-  const port = service.protocol === 'tcp' ? localPortOf(service.target) : undefined
+function ServiceDetails({
+  endpoint,
+  service,
+}: ViewProps & { service: ServiceDocument }): JSX.Element {
+  const port = service.protocol === 'tcp' ? pickLocalPort(service.target) : undefined
   return (
     <div class="kind">
       {service.cause !== undefined && (
@@ -139,7 +144,7 @@ function Service({ endpoint, service }: ViewProps & { service: ServiceDocument }
       <div class="cards filled">
         <ServiceTarget service={service} />
         <section class="card">
-          <WayIn endpoint={endpoint} port={port} />
+          <ConnectInstructions endpoint={endpoint} port={port} />
         </section>
       </div>
     </div>
@@ -147,47 +152,52 @@ function Service({ endpoint, service }: ViewProps & { service: ServiceDocument }
 }
 
 /** Shows the client command: `piko forward` if a local `port` is given (TCP), otherwise curl. */
-function WayIn({ endpoint, port }: ViewProps & { port: number | undefined }): JSX.Element {
+function ConnectInstructions({
+  endpoint,
+  port,
+}: ViewProps & { port: number | undefined }): JSX.Element {
   return port === undefined ? (
     <>
       <h2>Send a request</h2>
-      <ClientCommand of={(commands) => commands.curl(endpoint)} />
+      <ClientCommand build={(commands) => commands.curl(endpoint)} />
     </>
   ) : (
     <>
       <h2>Connect to it</h2>
-      <ClientCommand of={(commands) => commands.forward(endpoint, port)} />
+      <ClientCommand build={(commands) => commands.forward(endpoint, port)} />
       <p class="label">Clients can then connect to localhost:{port}.</p>
     </>
   )
 }
 
 interface NetworkProps extends ViewProps {
-  readonly found: EndpointDetailDocument | undefined
+  readonly detail: EndpointDetailDocument | undefined
   readonly services: ServicesDocument | undefined
 }
 
 /** Matches an allowlist entry with a single host and a single port. */
-const ONE_TARGET = /^[\w[][\w.:\]-]*:\d+$/
+const SINGLE_TARGET = /^[\w[][\w.:\]-]*:\d+$/
 
-function Network({ endpoint, found, services }: NetworkProps): JSX.Element {
-  const tunnels = found?.connected ?? []
-  const target = found?.network?.allow
-    ?.filter((entry) => ONE_TARGET.test(entry))
+function NetworkDetails({ endpoint, detail, services }: NetworkProps): JSX.Element {
+  const tunnels = detail?.connected ?? []
+  const target = detail?.network?.allow
+    ?.filter((entry) => SINGLE_TARGET.test(entry))
     .find((entry) => tunnels.every(({ network }) => network?.allow?.includes(entry)))
   return (
     <div class="kind">
       <div class="cards filled">
         <Replicas tunnels={tunnels} />
-        <AllowList tunnels={tunnels} />
+        <Allowlist tunnels={tunnels} />
         <section class="card">
           <h2>Access its targets</h2>
           <p class="label">All targets, through a SOCKS proxy at localhost:1080:</p>
-          <ClientCommand of={(commands) => commands.socks(endpoint)} />
+          <ClientCommand build={(commands) => commands.socks(endpoint)} />
           {target !== undefined && (
             <>
-              <p class="label">A single target, at localhost:{localPortOf(target)}:</p>
-              <ClientCommand of={(all) => all.forward(endpoint, localPortOf(target), target)} />
+              <p class="label">A single target, at localhost:{pickLocalPort(target)}:</p>
+              <ClientCommand
+                build={(commands) => commands.forward(endpoint, pickLocalPort(target), target)}
+              />
             </>
           )}
         </section>
@@ -199,7 +209,7 @@ function Network({ endpoint, found, services }: NetworkProps): JSX.Element {
             None. <code>piko admin service create</code> exposes a single target as an endpoint.
           </p>
         )}
-        {services?.services[0] !== undefined && <ServiceTable of={services} />}
+        {services?.services[0] !== undefined && <ServiceTable page={services} />}
       </section>
     </div>
   )
@@ -210,37 +220,46 @@ interface PresenceProps {
   readonly traffic: TrafficDocument | undefined
 }
 
-function Presence({ endpoint, traffic }: PresenceProps): JSX.Element {
-  const { state, online_since: online, gone_since: gone, first_seen: first } = endpoint
-  const title = `First seen ${new Date(first).toLocaleString()}`
-  const isFailing = traffic !== undefined && recentFailures(traffic) > 0
+function EndpointStatus({ endpoint, traffic }: PresenceProps): JSX.Element {
+  const {
+    state,
+    online_since: onlineSince,
+    gone_since: goneSince,
+    first_seen: firstSeen,
+  } = endpoint
+  const title = `First seen ${new Date(firstSeen).toLocaleString()}`
+  const isFailing = traffic !== undefined && getRecentErrorRate(traffic) > 0
   return (
     <span title={title}>
       {state === 'online' ? (
-        <State tone={isFailing ? 'warning' : 'good'}>
-          Online for <Age of={online} />
+        <StatusIndicator tone={isFailing ? 'warning' : 'good'}>
+          Online for <Age since={onlineSince} />
           {isFailing && ', but requests are failing'}
-        </State>
+        </StatusIndicator>
       ) : (
-        <State tone="bad">
-          Gone for <Age of={gone ?? online} />
-        </State>
+        <StatusIndicator tone="bad">
+          Gone for <Age since={goneSince ?? onlineSince} />
+        </StatusIndicator>
       )}
     </span>
   )
 }
 
-function Unknown({ endpoint }: ViewProps): JSX.Element {
+function UnregisteredEndpoint({ endpoint }: ViewProps): JSX.Element {
   return (
-    <Empty title="No agent has registered this endpoint recently.">
+    <EmptyState title="No agent has registered this endpoint recently.">
       <p>Requests to it get a 502. To expose a service on port 3000, run:</p>
-      <ClientCommand of={(commands) => commands.agent(endpoint, 3000)} />
-    </Empty>
+      <ClientCommand build={(commands) => commands.agent(endpoint, 3000)} />
+    </EmptyState>
   )
 }
 
-function ClientCommand({ of }: { of: (commands: ClientCommands) => string }): JSX.Element | null {
+function ClientCommand({
+  build,
+}: {
+  build: (commands: ClientCommands) => string
+}): JSX.Element | null {
   const { value: addresses } = useDocument<AddressesDocument>('/addresses', 60_000)
   if (addresses === undefined) return null
-  return <Command text={of(new ClientCommands(addresses, location.hostname))} />
+  return <Command text={build(new ClientCommands(addresses, location.hostname))} />
 }

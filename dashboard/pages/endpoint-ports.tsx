@@ -4,8 +4,8 @@ import { formatHostPort } from '../../src/std/host-port.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { type Column, DataTable } from '../parts/data-table.tsx'
-import { State } from '../parts/state.tsx'
-import { Until } from '../parts/time.tsx'
+import { StatusIndicator } from '../parts/state.tsx'
+import { TimeUntil } from '../parts/time.tsx'
 import type { CommandEndpoint } from './client-commands.ts'
 
 const COLUMNS: readonly Column<PortDocument>[] = [
@@ -18,11 +18,19 @@ const COLUMNS: readonly Column<PortDocument>[] = [
   {
     title: 'Expires',
     cell: ({ until, source }) =>
-      until ? <Until time={until} /> : source === 'file' ? 'Never (set in the config file)' : 'Never',
+      until ? (
+        <TimeUntil time={until} />
+      ) : source === 'file' ? (
+        'Never (set in the config file)'
+      ) : (
+        'Never'
+      ),
   },
   {
     title: 'State',
-    cell: ({ cause }) => <State tone={cause ? 'bad' : 'good'}>{cause ?? 'Open'}</State>,
+    cell: ({ cause }) => (
+      <StatusIndicator tone={cause ? 'bad' : 'good'}>{cause ?? 'Open'}</StatusIndicator>
+    ),
   },
 ]
 
@@ -35,22 +43,26 @@ export function EndpointPorts(props: { endpoint: Required<CommandEndpoint> }): J
   })
   const { value, refresh } = useDocument<{ ports: PortDocument[] }>(`/ports?${query}`, 5_000)
   if (!value?.ports.length) return null
-  const close = ({ port, source }: PortDocument) => {
+  const renderCloseButton = ({ port, source }: PortDocument) => {
     const run = async (): Promise<string> => {
       await api.call('DELETE', `/ports/${port}`)
       refresh()
       return 'Closed.'
     }
-    return source === 'api' && <Action label="Close" question="Open connections will be closed." run={run} />
+    return (
+      source === 'api' && (
+        <Action label="Close" confirmation="Open connections will be closed." run={run} />
+      )
+    )
   }
   return (
     <section>
       <h2>TCP ports</h2>
       <DataTable
         caption="TCP ports"
-        columns={[...COLUMNS, { title: '', cell: close }]}
+        columns={[...COLUMNS, { title: '', cell: renderCloseButton }]}
         rows={value.ports}
-        keyOf={formatHostPort}
+        getRowKey={formatHostPort}
       />
     </section>
   )

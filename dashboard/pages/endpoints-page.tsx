@@ -5,31 +5,35 @@ import type {
 } from '../../src/server/features/presence/endpoint-operations.ts'
 import type { EndpointTrafficDocument } from '../../src/server/features/traffic/traffic-operations.ts'
 import { useApp, useDocument } from '../app.ts'
-import { Choice, choiceOf } from '../parts/choice.tsx'
+import { Select, parseOption } from '../parts/select.tsx'
 import { DataTable, type Column } from '../parts/data-table.tsx'
 import { Labels } from '../parts/labels.tsx'
 import { MoreRows, useLongList } from '../parts/long-list.tsx'
-import { namesText } from '../parts/names-text.ts'
-import { causesOf } from '../parts/outcomes.ts'
-import { countOf, countText, numberText, shareText } from '../parts/quantities.ts'
+import { formatNames } from '../parts/format-names.ts'
+import { getFailureCounts } from '../parts/outcomes.ts'
+import { pluralize, formatCount, formatNumber, formatPercent } from '../parts/quantities.ts'
 import { SearchField } from '../parts/search-field.tsx'
-import { Empty, Failure, MissingNodes, State } from '../parts/state.tsx'
+import { EmptyState, ErrorNotice, MissingNodes, StatusIndicator } from '../parts/state.tsx'
 import { Age } from '../parts/time.tsx'
-import { hrefOf } from '../router.ts'
-import { failedOf, failingEndpoints } from './health.ts'
+import { buildHref } from '../router.ts'
+import { countFailures, findFailingEndpoints } from './health.ts'
 
 const STATES = { online: 'Online', gone: 'Gone', all: 'Online and gone' } as const
-const ORDERS = { name: 'By name', tunnels: 'Most tunnels', recent: 'Recently changed' } as const
+const SORT_ORDERS = {
+  name: 'By name',
+  tunnels: 'Most tunnels',
+  recent: 'Recently changed',
+} as const
 
 /** Lists all known endpoints. Searching and sorting happen on the server. */
 export function EndpointsPage(): JSX.Element {
   const { router } = useApp()
   const { query } = router.route.value
-  const state = choiceOf(STATES, query.get('state'), 'online')
-  const sort = choiceOf(ORDERS, query.get('sort'), 'name')
+  const state = parseOption(STATES, query.get('state'), 'online')
+  const sort = parseOption(SORT_ORDERS, query.get('sort'), 'name')
   const q = query.get('q') ?? ''
   const node = query.get('node') ?? ''
-  const { value: shown, failure } = useLongList<EndpointsDocument>('/endpoints', {
+  const { value: result, failure } = useLongList<EndpointsDocument>('/endpoints', {
     state,
     sort,
     q,
@@ -43,57 +47,63 @@ export function EndpointsPage(): JSX.Element {
         <SearchField
           label="Search by name or label"
           value={q}
-          search={(text) => router.setQuery({ q: text, rows: undefined })}
+          onSearch={(text) => router.setQuery({ q: text, rows: undefined })}
         />
-        <Choice
+        <Select
           label="State"
           value={state}
           options={STATES}
-          choose={(chosen) => router.setQuery({ state: chosen, rows: undefined })}
+          onChange={(selected) => router.setQuery({ state: selected, rows: undefined })}
         />
-        <Choice
+        <Select
           label="Order"
           value={sort}
-          options={ORDERS}
-          choose={(chosen) => router.setQuery({ sort: chosen })}
+          options={SORT_ORDERS}
+          onChange={(selected) => router.setQuery({ sort: selected })}
         />
         {node !== '' && (
           <button type="button" onClick={() => router.setQuery({ node: undefined })}>
             On node {node} ✕
           </button>
         )}
-        <span class="label count">{shown && countOf(shown.total, 'endpoint')}</span>
-        <a class="button" href={hrefOf(['services'])}>
+        <span class="label count">{result && pluralize(result.total, 'endpoint')}</span>
+        <a class="button" href={buildHref(['services'])}>
           Network services
         </a>
       </header>
-      <Failure failure={failure} />
-      {shown !== undefined && (
-        <Result found={shown} traffic={traffic} isSearch={q !== '' || node !== ''} />
+      <ErrorNotice failure={failure} />
+      {result !== undefined && (
+        <EndpointTable result={result} traffic={traffic} isSearch={q !== '' || node !== ''} />
       )}
     </>
   )
 }
 
-interface ResultProps {
-  readonly found: EndpointsDocument
+interface EndpointTableProps {
+  readonly result: EndpointsDocument
   readonly traffic: EndpointTrafficDocument | undefined
   readonly isSearch: boolean
 }
 
-function Result({ found, traffic, isSearch }: ResultProps): JSX.Element {
-  const { endpoints, total } = found
+function EndpointTable({ result, traffic, isSearch }: EndpointTableProps): JSX.Element {
+  const { endpoints, total } = result
   if (total === 0) return <NoEndpoints isSearch={isSearch} />
   const hasTenants = endpoints.some(({ tenant_id: tenant }) => tenant !== '')
-  const minutes = new Map(
-    traffic?.endpoints.map((minute) => [keyOf({ ...minute, id: minute.endpoint_id }), minute]),
+  const trafficByEndpoint = new Map(
+    traffic?.endpoints.map((minute) => [
+      getEndpointKey({ ...minute, id: minute.endpoint_id }),
+      minute,
+    ]),
   )
-  const rows = endpoints.map((endpoint) => ({ ...endpoint, minute: minutes.get(keyOf(endpoint)) }))
-  const columns = [NAME, ...(hasTenants ? [TENANT] : []), ...COLUMNS]
+  const rows = endpoints.map((endpoint) => ({
+    ...endpoint,
+    lastMinute: trafficByEndpoint.get(getEndpointKey(endpoint)),
+  }))
+  const columns = [NAME_COLUMN, ...(hasTenants ? [TENANT_COLUMN] : []), ...COLUMNS]
   return (
     <>
       <MissingNodes nodes={traffic?.missing_nodes ?? []} />
-      <DataTable caption="Endpoints" columns={columns} rows={rows} keyOf={keyOf} />
+      <DataTable caption="Endpoints" columns={columns} rows={rows} getRowKey={getEndpointKey} />
       <p class="label">
         Requests and failures cover the last minute and are tracked for the busiest endpoints (
         <code>proxy.endpoint_metrics</code>).
@@ -106,30 +116,30 @@ function Result({ found, traffic, isSearch }: ResultProps): JSX.Element {
 function NoEndpoints({ isSearch }: { readonly isSearch: boolean }): JSX.Element {
   if (isSearch) {
     return (
-      <Empty title="No matching endpoints.">
+      <EmptyState title="No matching endpoints.">
         <p>Endpoints without an agent are listed under “Gone” for a day.</p>
-      </Empty>
+      </EmptyState>
     )
   }
   return (
-    <Empty title="No endpoints in this state.">
+    <EmptyState title="No endpoints in this state.">
       <p>
         Run an agent to register an endpoint: <code>piko agent http my-endpoint 3000</code>
       </p>
-    </Empty>
+    </EmptyState>
   )
 }
 
 interface Row extends EndpointDocument {
   /** Traffic in the last minute. Undefined if the endpoint has no per-endpoint metrics. */
-  readonly minute: EndpointTrafficDocument['endpoints'][number] | undefined
+  readonly lastMinute: EndpointTrafficDocument['endpoints'][number] | undefined
 }
 
-const NAME: Column<Row> = {
+const NAME_COLUMN: Column<Row> = {
   title: 'Endpoint',
   cell: ({ id, tenant_id: tenant, labels = [], network, via }) => (
     <>
-      <a class="name" href={hrefOf(['endpoints', id], { tenant })}>
+      <a class="name" href={buildHref(['endpoints', id], { tenant })}>
         {id}
       </a>{' '}
       {network !== undefined && <span class="tag">Network</span>}
@@ -139,61 +149,65 @@ const NAME: Column<Row> = {
   ),
 }
 
-const TENANT: Column<Row> = { title: 'Tenant', cell: (row) => row.tenant_id }
+const TENANT_COLUMN: Column<Row> = { title: 'Tenant', cell: (row) => row.tenant_id }
 
 const COLUMNS: readonly Column<Row>[] = [
-  { title: 'State', cell: (row) => <Presence row={row} /> },
-  { title: 'Nodes', cell: ({ nodes }) => namesText(nodes) },
-  { title: 'Tunnels', isNumber: true, cell: ({ tunnels }) => countText(tunnels) },
+  { title: 'State', cell: (row) => <EndpointStatus row={row} /> },
+  { title: 'Nodes', cell: ({ nodes }) => formatNames(nodes) },
+  { title: 'Tunnels', isNumber: true, cell: ({ tunnels }) => formatCount(tunnels) },
   {
     title: 'Requests/s',
     isNumber: true,
-    cell: ({ minute }) => (minute === undefined ? '–' : numberText(minute.requests / 60)),
+    cell: ({ lastMinute }) =>
+      lastMinute === undefined ? '–' : formatNumber(lastMinute.requests / 60),
   },
   {
     title: 'Failed',
     isNumber: true,
-    cell: ({ minute }) =>
-      minute === undefined || minute.requests === 0 ? (
+    cell: ({ lastMinute }) =>
+      lastMinute === undefined || lastMinute.requests === 0 ? (
         '–'
       ) : (
-        <span class={isFailing(minute) ? 'error' : undefined}>
-          {shareText(failedOf(causesOf(minute)) / minute.requests)}
+        <span class={isFailing(lastMinute) ? 'error' : undefined}>
+          {formatPercent(countFailures(getFailureCounts(lastMinute)) / lastMinute.requests)}
         </span>
       ),
   },
 ]
 
-function Presence({ row }: { readonly row: Row }): JSX.Element {
-  const { state, online_since: online, gone_since: gone, minute } = row
+function EndpointStatus({ row }: { readonly row: Row }): JSX.Element {
+  const { state, online_since: onlineSince, gone_since: goneSince, lastMinute } = row
   if (state !== 'online') {
     return (
-      <State tone="idle">
-        Gone for <Age of={gone ?? online} />
-      </State>
+      <StatusIndicator tone="idle">
+        Gone for <Age since={goneSince ?? onlineSince} />
+      </StatusIndicator>
     )
   }
   // Only the agent knows whether a network service's target is up, and this list doesn't query
   // agents.
-  if (row.via !== undefined && !isFailing(minute)) {
+  if (row.via !== undefined && !isFailing(lastMinute)) {
     return (
       <span class="through">
-        Through <a href={hrefOf(['endpoints', row.via], { tenant: row.tenant_id })}>{row.via}</a>
+        Through <a href={buildHref(['endpoints', row.via], { tenant: row.tenant_id })}>{row.via}</a>
       </span>
     )
   }
   return (
-    <State tone={isFailing(minute) ? 'warning' : 'good'}>
-      Online for <Age of={online} />
-      {isFailing(minute) && ', but requests are failing'}
-    </State>
+    <StatusIndicator tone={isFailing(lastMinute) ? 'warning' : 'good'}>
+      Online for <Age since={onlineSince} />
+      {isFailing(lastMinute) && ', but requests are failing'}
+    </StatusIndicator>
   )
 }
 
-function isFailing(minute: Row['minute']): boolean {
-  return minute !== undefined && failingEndpoints({ failing: [minute] }).length > 0
+function isFailing(minute: Row['lastMinute']): boolean {
+  return minute !== undefined && findFailingEndpoints({ failing: [minute] }).length > 0
 }
 
-function keyOf({ id, tenant_id: tenant }: Pick<EndpointDocument, 'id' | 'tenant_id'>): string {
+function getEndpointKey({
+  id,
+  tenant_id: tenant,
+}: Pick<EndpointDocument, 'id' | 'tenant_id'>): string {
   return JSON.stringify([tenant, id])
 }

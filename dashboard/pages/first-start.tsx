@@ -2,10 +2,10 @@ import type { ComponentChildren, JSX } from 'preact'
 import type { AddressesDocument } from '../../src/server/features/nodes/addresses.ts'
 import { useDocument } from '../app.ts'
 import { Command } from '../parts/command.tsx'
-import { Failure } from '../parts/state.tsx'
+import { ErrorNotice } from '../parts/state.tsx'
 import { ClientCommands } from './client-commands.ts'
 
-const ENDPOINT = { id: 'my-endpoint' }
+const EXAMPLE_ENDPOINT = { id: 'my-endpoint' }
 
 /**
  * The getting-started guide for a cluster with no endpoints, with the commands for a first request.
@@ -20,7 +20,7 @@ export function FirstStart({ children }: { readonly children: ComponentChildren 
         No agent is connected yet. An agent runs next to your service and connects it to Piko, so
         you don’t need to open any inbound ports.
       </p>
-      <Failure failure={failure} />
+      <ErrorNotice failure={failure} />
       {addresses !== undefined && <Steps addresses={addresses} />}
       <p class="state idle" role="status">
         Waiting for the first agent. This page updates automatically.
@@ -40,19 +40,19 @@ function Steps({ addresses }: { readonly addresses: AddressesDocument }): JSX.El
       </li>
       <li>
         <p>Start an agent on the same machine:</p>
-        <Command text={commands.agent(ENDPOINT, 3000)} />
-        {upstream.needs_token && <Token port="upstream" />}
+        <Command text={commands.agent(EXAMPLE_ENDPOINT, 3000)} />
+        {upstream.needs_token && <TokenHint port="upstream" />}
       </li>
       <li>
         <p>Send a request through Piko:</p>
-        <Command text={commands.curl(ENDPOINT)} />
-        {proxy.needs_token && <Token port="proxy" />}
+        <Command text={commands.curl(EXAMPLE_ENDPOINT)} />
+        {proxy.needs_token && <TokenHint port="proxy" />}
       </li>
     </ol>
   )
 }
 
-function Token({ port }: { readonly port: string }): JSX.Element {
+function TokenHint({ port }: { readonly port: string }): JSX.Element {
   return (
     <p class="label">
       <code>$TOKEN</code> must be valid for the nodes’ <code>{port}.auth</code> settings.

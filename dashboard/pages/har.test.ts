@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { RequestDocument } from '../../src/server/features/inspector/request-operations.ts'
-import { harOf } from './har.ts'
+import { serializeHar } from './har.ts'
 
 const REQUEST: RequestDocument = {
   time: '2026-01-02T03:04:05.500Z',
@@ -19,8 +19,8 @@ const REQUEST: RequestDocument = {
   response_headers: { 'Content-Type': ['text/plain'] },
 }
 
-test("harOf: an entry has the request's start time and every value of a repeated header", () => {
-  expect(JSON.parse(harOf([REQUEST], '1.0.0'))).toMatchObject({
+test("serializeHar: an entry has the request's start time and every value of a repeated header", () => {
+  expect(JSON.parse(serializeHar([REQUEST], '1.0.0'))).toMatchObject({
     log: {
       version: '1.2',
       creator: { name: 'Piko', version: '1.0.0' },
@@ -42,13 +42,13 @@ test("harOf: an entry has the request's start time and every value of a repeated
   })
 })
 
-test('harOf: includes recorded bodies as text or base64', () => {
+test('serializeHar: includes recorded bodies as text or base64', () => {
   const request = {
     ...REQUEST,
     request_body: { base64: 'AAEC', truncated: true },
     response_body: { text: 'thanks', truncated: false },
   }
-  const { log } = JSON.parse(harOf([request], '1.0.0')) as { log: { entries: object[] } }
+  const { log } = JSON.parse(serializeHar([request], '1.0.0')) as { log: { entries: object[] } }
   expect(log.entries[0]).toMatchObject({
     request: { postData: { text: 'AAEC', encoding: 'base64', comment: 'the beginning' } },
     response: { content: { size: 20, mimeType: 'text/plain', text: 'thanks' } },

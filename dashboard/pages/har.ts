@@ -4,17 +4,20 @@ import type {
 } from '../../src/server/features/inspector/capture-operations.ts'
 import type { RequestDocument } from '../../src/server/features/inspector/request-operations.ts'
 
-type Fields = RequestDocument['request_headers']
+type HeaderMap = RequestDocument['request_headers']
 
 /** Serializes requests as an HTTP Archive (HAR 1.2), which browsers and other tools can import. */
-export function harOf(requests: readonly CapturedRequestDocument[], version: string): string {
+export function serializeHar(
+  requests: readonly CapturedRequestDocument[],
+  version: string,
+): string {
   const creator = { name: 'Piko', version }
-  return JSON.stringify({ log: { version: '1.2', creator, entries: requests.map(entryOf) } })
+  return JSON.stringify({ log: { version: '1.2', creator, entries: requests.map(toHarEntry) } })
 }
 
-function entryOf(request: CapturedRequestDocument): object {
-  const { time, duration_ms: durationMs, protocol, response_headers: fields } = request
-  const { request_body: sent, response_body: received } = request
+function toHarEntry(request: CapturedRequestDocument): object {
+  const { time, duration_ms: durationMs, protocol, response_headers: headers } = request
+  const { request_body: requestBody, response_body: responseBody } = request
   return {
     startedDateTime: new Date(Date.parse(time) - durationMs).toISOString(),
     time: durationMs,
@@ -22,25 +25,29 @@ function entryOf(request: CapturedRequestDocument): object {
       method: request.method,
       url: `http://${request.host}${request.path}`,
       httpVersion: protocol,
-      headers: headersOf(request.request_headers),
+      headers: toHarHeaders(request.request_headers),
       queryString: [],
       cookies: [],
       headersSize: -1,
       bodySize: request.request_bytes,
-      ...(sent !== undefined && {
-        postData: { mimeType: typeOf(request.request_headers), params: [], ...contentOf(sent) },
+      ...(requestBody !== undefined && {
+        postData: {
+          mimeType: getContentType(request.request_headers),
+          params: [],
+          ...toHarContent(requestBody),
+        },
       }),
     },
     response: {
       status: request.status,
       statusText: '',
       httpVersion: protocol,
-      headers: headersOf(fields),
+      headers: toHarHeaders(headers),
       cookies: [],
       content: {
         size: request.response_bytes,
-        mimeType: typeOf(fields),
-        ...(received !== undefined && contentOf(received)),
+        mimeType: getContentType(headers),
+        ...(responseBody !== undefined && toHarContent(responseBody)),
       },
       redirectURL: '',
       headersSize: -1,
@@ -53,20 +60,20 @@ function entryOf(request: CapturedRequestDocument): object {
   }
 }
 
-function typeOf(fields: Fields): string {
-  const type = Object.entries(fields).find(([name]) => name.toLowerCase() === 'content-type')
+function getContentType(headers: HeaderMap): string {
+  const type = Object.entries(headers).find(([name]) => name.toLowerCase() === 'content-type')
   return type?.[1][0] ?? ''
 }
 
-function contentOf({ text, base64 = '', truncated }: CapturedBodyDocument): object {
+function toHarContent({ text, base64 = '', truncated }: CapturedBodyDocument): object {
   return {
     ...(text === undefined ? { text: base64, encoding: 'base64' } : { text }),
     ...(truncated && { comment: 'the beginning' }),
   }
 }
 
-function headersOf(fields: Fields): object[] {
-  return Object.entries(fields).flatMap(([name, values]) =>
+function toHarHeaders(headers: HeaderMap): object[] {
+  return Object.entries(headers).flatMap(([name, values]) =>
     values.map((value) => ({ name, value })),
   )
 }

@@ -3,13 +3,13 @@ import type { JoinKeysDocument } from '../../src/server/features/agents/enrollme
 import { useApp, useDocument } from '../app.ts'
 import { Action } from '../parts/action.tsx'
 import { type Column, DataTable } from '../parts/data-table.tsx'
-import { Labels, labelTexts } from '../parts/labels.tsx'
+import { Labels, formatLabels } from '../parts/labels.tsx'
 import { MoreRows, useRowLimit } from '../parts/long-list.tsx'
-import { countText } from '../parts/quantities.ts'
+import { formatCount } from '../parts/quantities.ts'
 import { SearchField } from '../parts/search-field.tsx'
-import { Empty, Failure, State } from '../parts/state.tsx'
-import { Age, Until } from '../parts/time.tsx'
-import { hrefOf } from '../router.ts'
+import { EmptyState, ErrorNotice, StatusIndicator } from '../parts/state.tsx'
+import { Age, TimeUntil } from '../parts/time.tsx'
+import { buildHref } from '../router.ts'
 import { AddAgent } from './add-agent.tsx'
 
 type JoinKey = JoinKeysDocument['join_keys'][number]
@@ -21,14 +21,14 @@ export function JoinKeysPage(): JSX.Element {
   const { value, failure, refresh } = useDocument<JoinKeysDocument>('/join-keys', 5_000)
   const words = q.toLowerCase().split(/\s+/)
   const keys = value?.join_keys.filter(({ id, names, tenant_id: tenant, labels }) => {
-    const text = [id, names, tenant, ...labelTexts(labels)].join('\n').toLowerCase()
+    const text = [id, names, tenant, ...formatLabels(labels)].join('\n').toLowerCase()
     return words.every((word) => text.includes(word))
   })
   return (
     <>
       <header class="title">
         <h1>
-          <a class="parent" href={hrefOf(['agents'])}>
+          <a class="parent" href={buildHref(['agents'])}>
             Agents
           </a>{' '}
           / Join keys
@@ -36,29 +36,29 @@ export function JoinKeysPage(): JSX.Element {
         <SearchField
           label="Search by name, label or id"
           value={q}
-          search={(text) => router.setQuery({ q: text, rows: undefined })}
+          onSearch={(text) => router.setQuery({ q: text, rows: undefined })}
         />
         <span class="actions">
-          <AddAgent made={refresh} />
+          <AddAgent onCreate={refresh} />
         </span>
       </header>
-      <Failure failure={failure} />
+      <ErrorNotice failure={failure} />
       {keys?.length === 0 && (
-        <Empty title={q === '' ? 'No join keys.' : 'No matching join keys.'}>
+        <EmptyState title={q === '' ? 'No join keys.' : 'No matching join keys.'}>
           <p>A key is listed until it is deleted, or for a week after it has expired.</p>
-        </Empty>
+        </EmptyState>
       )}
-      {keys !== undefined && keys.length > 0 && <KeyTable keys={keys} changed={refresh} />}
+      {keys !== undefined && keys.length > 0 && <KeyTable keys={keys} onChange={refresh} />}
     </>
   )
 }
 
-function KeyTable({ keys, changed }: { keys: readonly JoinKey[]; changed: () => void }) {
+function KeyTable({ keys, onChange }: { keys: readonly JoinKey[]; onChange: () => void }) {
   const { api } = useApp()
   const rows = keys.slice(0, useRowLimit())
   const remove = async ({ id }: JoinKey): Promise<string> => {
     await api.call('DELETE', `/join-keys/${encodeURIComponent(id)}`)
-    changed()
+    onChange()
     return ''
   }
   const actions: Column<JoinKey> = {
@@ -67,35 +67,38 @@ function KeyTable({ keys, changed }: { keys: readonly JoinKey[]; changed: () => 
       <span class="actions">
         <Action
           label="Delete"
-          question="Machines will no longer be able to enroll with this key. Enrolled agents are not affected."
+          confirmation={
+            'Machines will no longer be able to enroll with this ' +
+            'key. Enrolled agents are not affected.'
+          }
           run={async () => remove(key)}
         />
       </span>
     ),
   }
   const hasTenants = rows.some(({ tenant_id: tenant }) => tenant !== '')
-  const columns = [NAMES, ...(hasTenants ? [TENANT] : []), ...COLUMNS, actions]
+  const columns = [NAMES_COLUMN, ...(hasTenants ? [TENANT_COLUMN] : []), ...COLUMNS, actions]
   return (
     <div class="agents">
-      <DataTable caption="Join keys" columns={columns} rows={rows} keyOf={({ id }) => id} />
+      <DataTable caption="Join keys" columns={columns} rows={rows} getRowKey={({ id }) => id} />
       <MoreRows count={rows.length} total={keys.length} />
     </div>
   )
 }
 
-const NAMES: Column<JoinKey> = {
+const NAMES_COLUMN: Column<JoinKey> = {
   title: 'Names',
   cell: ({ names, labels }) => (
     <>
       <span class="name">{names}</span>
-      <Labels labels={labelTexts(labels)} page="join-keys" />
+      <Labels labels={formatLabels(labels)} page="join-keys" />
     </>
   ),
 }
 
-const TENANT: Column<JoinKey> = { title: 'Tenant', cell: (key) => key.tenant_id }
+const TENANT_COLUMN: Column<JoinKey> = { title: 'Tenant', cell: (key) => key.tenant_id }
 
-const REIMAGED = {
+const REENROLL_LABELS = {
   never: '',
   approve: 're-imaged: after approval',
   allow: 're-imaged: immediately',
@@ -103,7 +106,7 @@ const REIMAGED = {
 
 const COLUMNS: readonly Column<JoinKey>[] = [
   { title: 'State', cell: (key) => <KeyState joinKey={key} /> },
-  { title: 'Used', cell: ({ used, uses }) => `${countText(used)} of ${countText(uses)}` },
+  { title: 'Used', cell: ({ used, uses }) => `${formatCount(used)} of ${formatCount(uses)}` },
   {
     title: 'Endpoints',
     // oxlint-disable-next-line typescript/no-useless-default-assignment -- absent in 0.3.0
@@ -119,39 +122,47 @@ const COLUMNS: readonly Column<JoinKey>[] = [
     cell: ({ approve, reenroll }) => (
       <>
         {approve ? 'After approval' : 'Immediately'}
-        <span class="detail">{REIMAGED[reenroll]}</span>
+        <span class="detail">{REENROLL_LABELS[reenroll]}</span>
       </>
     ),
   },
   {
     title: 'Id',
-    cell: ({ id, created_at: made }) => (
+    cell: ({ id, created_at: createdAt }) => (
       <>
         <code>{id}</code>
         <span class="detail">
-          created <Age of={made} /> ago
+          created <Age since={createdAt} /> ago
         </span>
       </>
     ),
   },
 ]
 
-function KeyState({ joinKey: { used, uses, expires_at: end } }: { joinKey: JoinKey }): JSX.Element {
-  if (Date.parse(end) <= useApp().nowMs.value) {
+function KeyState({
+  joinKey: { used, uses, expires_at: expiresAt },
+}: {
+  joinKey: JoinKey
+}): JSX.Element {
+  if (Date.parse(expiresAt) <= useApp().nowMs.value) {
     return (
       <>
-        <State tone="idle">Expired</State>
+        <StatusIndicator tone="idle">Expired</StatusIndicator>
         <span class="detail">
-          <Age of={end} /> ago
+          <Age since={expiresAt} /> ago
         </span>
       </>
     )
   }
   return (
     <>
-      {used < uses ? <State tone="good">Valid</State> : <State tone="idle">Used up</State>}
+      {used < uses ? (
+        <StatusIndicator tone="good">Valid</StatusIndicator>
+      ) : (
+        <StatusIndicator tone="idle">Used up</StatusIndicator>
+      )}
       <span class="detail">
-        expires <Until time={end} />
+        expires <TimeUntil time={expiresAt} />
       </span>
     </>
   )

@@ -1,17 +1,17 @@
 import { expect, test } from 'vitest'
-import { labelEdit, labelRowsOf } from './label-edit.ts'
+import { createLabelEdit, buildLabelRows } from './label-edit.ts'
 
 const AGENTS = [
   { fleet: 'pumps', site: 'north', old: 'x' },
   { fleet: 'pumps', site: 'south', constructor: 'a, b=c' },
 ]
 
-test('labelEdit: applies only the changed labels to each agent', () => {
-  const before = labelRowsOf(AGENTS)
+test('createLabelEdit: applies only the changed labels to each agent', () => {
+  const before = buildLabelRows(AGENTS)
   expect(before.map(({ value }) => value)).toEqual([undefined, 'pumps', undefined, undefined])
-  expect(labelEdit(before, [...before, { name: '', value: '' }])).toBeUndefined()
+  expect(createLabelEdit(before, [...before, { name: '', value: '' }])).toBeUndefined()
   const after = [...before.filter(({ name }) => name !== 'old'), { name: 'tier ', value: '1' }]
-  expect([...AGENTS, { fleet: 'changed meanwhile' }].map(labelEdit(before, after))).toEqual([
+  expect([...AGENTS, { fleet: 'changed meanwhile' }].map(createLabelEdit(before, after))).toEqual([
     { fleet: 'pumps', site: 'north', tier: '1' },
     { fleet: 'pumps', site: 'south', constructor: 'a, b=c', tier: '1' },
     { fleet: 'changed meanwhile', tier: '1' },
@@ -23,6 +23,6 @@ test.each([
   [{ name: 'Site', value: 'b' }, 'the name “Site” must'],
   [{ name: '', value: 'b' }, 'the name “” must'],
   [{ name: 'note', value: 'b'.repeat(65) }, 'longer than 64'],
-])('labelEdit: rejects the row %j', (row, message) => {
-  expect(() => labelEdit([], [{ name: 'site', value: 'a'.repeat(64) }, row])).toThrow(message)
+])('createLabelEdit: rejects the row %j', (row, message) => {
+  expect(() => createLabelEdit([], [{ name: 'site', value: 'a'.repeat(64) }, row])).toThrow(message)
 })

@@ -10,8 +10,8 @@ export interface LabelRow {
 }
 
 /** Builds one row for each label name that any of the agents has. */
-export function labelRowsOf(all: readonly Labels[]): LabelRow[] {
-  const maps = all.map((labels) => new Map(Object.entries(labels)))
+export function buildLabelRows(agentLabels: readonly Labels[]): LabelRow[] {
+  const maps = agentLabels.map((labels) => new Map(Object.entries(labels)))
   const names = new Set(maps.flatMap((labels) => [...labels.keys()]))
   return [...names].toSorted(compareNaturally).map((name) => {
     const [value, ...others] = new Set(maps.map((labels) => labels.get(name)))
@@ -23,22 +23,24 @@ export function labelRowsOf(all: readonly Labels[]): LabelRow[] {
  * Diffs the rows, and returns a function that applies the same changes to any agent's labels.
  * Returns undefined if nothing changed. Throws if a row is not a valid label.
  */
-export function labelEdit(
+export function createLabelEdit(
   before: readonly LabelRow[],
   after: readonly LabelRow[],
 ): ((labels: Labels) => Labels) | undefined {
   const rows = new Map<string, string | undefined>()
-  for (const { name: typed, value } of after) {
-    const name = typed.trim()
+  for (const { name: rawName, value } of after) {
+    const name = rawName.trim()
     if (name === '' && value === '') continue
-    const mistake = rows.has(name) ? `two labels are named “${name}”` : mistakeIn(name, value ?? '')
-    if (mistake !== undefined) throw new Error(mistake)
+    const error = rows.has(name)
+      ? `two labels are named “${name}”`
+      : validateLabel(name, value ?? '')
+    if (error !== undefined) throw new Error(error)
     rows.set(name, value)
   }
   const removed = new Set(before.map(({ name }) => name).filter((name) => !rows.has(name)))
   const changed = [...rows].flatMap(([name, value]) => {
-    const isSame = before.some((row) => row.name === name && row.value === value)
-    return isSame || value === undefined ? [] : [[name, value] as const]
+    const isUnchanged = before.some((row) => row.name === name && row.value === value)
+    return isUnchanged || value === undefined ? [] : [[name, value] as const]
   })
   if (removed.size + changed.length === 0) return undefined
   return (labels) => {
@@ -47,10 +49,12 @@ export function labelEdit(
   }
 }
 
-function mistakeIn(name: string, value: string): string | undefined {
+function validateLabel(name: string, value: string): string | undefined {
   if (!LABEL_KEY.test(name)) {
-    return `the name “${name}” must start with a-z and contain at most 32 characters from a-z, ` +
+    return (
+      `the name “${name}” must start with a-z and contain at most 32 characters from a-z, ` +
       '0-9, _, . and -'
+    )
   }
   if (value.length <= LABEL_CHARACTERS_MAX) return undefined
   return `the value of ${name} is longer than ${LABEL_CHARACTERS_MAX} characters`

@@ -4,13 +4,13 @@ import type {
   AgentDetailDocument,
   ListedAgentDocument,
 } from '../../src/server/features/agents/directory/agent-operations.ts'
-import type { Written } from '../../src/server/records/record-backend.ts'
+import type { WriteResult } from '../../src/server/records/record-backend.ts'
 import type { ApiClient } from '../api/api-client.ts'
 import { useApp, useMayWrite } from '../app.ts'
 import { Dialog, DialogForm } from '../parts/dialog.tsx'
-import { countOf } from '../parts/quantities.ts'
-import { type AgentChange, agentKeyOf, agentPath } from './agent-batch.ts'
-import { type LabelRow, labelEdit, labelRowsOf } from './label-edit.ts'
+import { pluralize } from '../parts/quantities.ts'
+import { type AgentChange, getAgentKey, buildAgentPath } from './agent-batch.ts'
+import { type LabelRow, createLabelEdit, buildLabelRows } from './label-edit.ts'
 
 interface EditorProps {
   /** The button text. */
@@ -24,7 +24,7 @@ interface EditorProps {
  * Whether an agent's labels can be edited. A re-imaged or forgotten agent has no enrollment record
  * until it is approved.
  */
-export function takesLabels({ state, enrollment }: ListedAgentDocument): boolean {
+export function canEditLabels({ state, enrollment }: ListedAgentDocument): boolean {
   return enrollment !== undefined && state !== 'removed' && (enrollment.cause ?? 'new') === 'new'
 }
 
@@ -32,15 +32,16 @@ export function takesLabels({ state, enrollment }: ListedAgentDocument): boolean
 export function LabelEditor({ label, agents, save }: EditorProps): JSX.Element | null {
   const isOpen = useSignal(false)
   if (!useMayWrite()) return null
-  const [only] = agents.length === 1 ? agents : []
-  const title = `Labels of ${only ? agentKeyOf(only) : countOf(agents.length, 'agent')}`
+  const [singleAgent] = agents.length === 1 ? agents : []
+  const title =
+    'Labels of ' + `${singleAgent ? getAgentKey(singleAgent) : pluralize(agents.length, 'agent')}`
   return (
     <>
       <button type="button" onClick={() => (isOpen.value = true)}>
         {label}
       </button>
       {isOpen.value && (
-        <Dialog title={title} closed={() => (isOpen.value = false)}>
+        <Dialog title={title} onClose={() => (isOpen.value = false)}>
           {(close) => <LabelForm agents={agents} save={save} close={close} />}
         </Dialog>
       )}
@@ -50,30 +51,33 @@ export function LabelEditor({ label, agents, save }: EditorProps): JSX.Element |
 
 function LabelForm({ agents, save, close }: Omit<EditorProps, 'label'> & { close: () => void }) {
   const { api } = useApp()
-  const before = useSignal(labelRowsOf(agents.map(({ enrollment }) => enrollment?.labels ?? {})))
-  const rows = useSignal<readonly LabelRow[]>([...before.value, { name: '', value: '' }])
+  const initialRows = useSignal(
+    buildLabelRows(agents.map(({ enrollment }) => enrollment?.labels ?? {})),
+  )
+  const rows = useSignal<readonly LabelRow[]>([...initialRows.value, { name: '', value: '' }])
   const send = async (): Promise<void> => {
-    const edit = labelEdit(before.value, rows.value)
+    const edit = createLabelEdit(initialRows.value, rows.value)
     if (edit !== undefined) await save(async (agent) => relabel(api, agent, edit))
     close()
   }
-  const change = (at: number, row?: LabelRow): void => {
-    const next = rows.value.toSpliced(at, 1, ...(row === undefined ? [] : [row]))
+  const updateRow = (index: number, row?: LabelRow): void => {
+    const next = rows.value.toSpliced(index, 1, ...(row === undefined ? [] : [row]))
     rows.value = next.at(-1)?.name === '' ? next : [...next, { name: '', value: '' }]
   }
   return (
-    <DialogForm verb="Save" send={send} cancel={close}>
+    <DialogForm submitLabel="Save" onSubmit={send} onCancel={close}>
       <p>
-        {agents.length > 1 && 'Changes apply to all selected agents; other labels are left unchanged. '}
+        {agents.length > 1 &&
+          'Changes apply to all selected agents; other labels are left unchanged. '}
         These labels override the labels that an agent reports.
       </p>
       <div class="label-rows">
-        {rows.value.map((row, at) => (
-          <Row
-            key={at}
+        {rows.value.map((row, index) => (
+          <LabelInputRow
+            key={index}
             row={row}
-            isLast={at === rows.value.length - 1}
-            change={(next) => change(at, next)}
+            isLast={index === rows.value.length - 1}
+            onChange={(next) => updateRow(index, next)}
           />
         ))}
       </div>
@@ -85,29 +89,33 @@ function LabelForm({ agents, save, close }: Omit<EditorProps, 'label'> & { close
  * One label in the form. Calling `onChange` without a row removes it. The last row is blank, for
  * adding a label.
  */
-function Row(props: { row: LabelRow; isLast: boolean; change: (row?: LabelRow) => void }) {
-  const { row, isLast, change } = props
-  const plain = { spellcheck: false, autocapitalize: 'off' } as const
+function LabelInputRow(props: {
+  row: LabelRow
+  isLast: boolean
+  onChange: (row?: LabelRow) => void
+}) {
+  const { row, isLast, onChange } = props
+  const inputProps = { spellcheck: false, autocapitalize: 'off' } as const
   return (
     <div>
       <input
-        {...plain}
+        {...inputProps}
         aria-label={isLast ? 'New label' : 'Name'}
         placeholder={isLast ? 'New label' : ''}
         value={row.name}
         readOnly={row.value === undefined}
-        onInput={({ currentTarget }) => change({ ...row, name: currentTarget.value })}
+        onInput={({ currentTarget }) => onChange({ ...row, name: currentTarget.value })}
       />
       =
       <input
-        {...plain}
+        {...inputProps}
         aria-label={`Value of ${row.name || 'the new label'}`}
         placeholder={row.value === undefined ? '(differs)' : 'Value'}
         value={row.value ?? ''}
-        onInput={({ currentTarget }) => change({ ...row, value: currentTarget.value })}
+        onInput={({ currentTarget }) => onChange({ ...row, value: currentTarget.value })}
       />
       {!isLast && (
-        <button type="button" aria-label={`Remove ${row.name}`} onClick={() => change()}>
+        <button type="button" aria-label={`Remove ${row.name}`} onClick={() => onChange()}>
           ✕
         </button>
       )}
@@ -122,9 +130,10 @@ function Row(props: { row: LabelRow; isLast: boolean; change: (row?: LabelRow) =
 async function relabel(
   api: ApiClient,
   agent: ListedAgentDocument,
-  edit: NonNullable<ReturnType<typeof labelEdit>>,
-): Promise<Written> {
-  const { enrollment } = await api.call<AgentDetailDocument>('GET', agentPath(agent))
-  if (enrollment?.labels === undefined) throw new Error('the node did not report the agent’s labels')
-  return api.call('PATCH', agentPath(agent), { labels: edit(enrollment.labels) })
+  edit: NonNullable<ReturnType<typeof createLabelEdit>>,
+): Promise<WriteResult> {
+  const { enrollment } = await api.call<AgentDetailDocument>('GET', buildAgentPath(agent))
+  if (enrollment?.labels === undefined)
+    throw new Error('the node did not report the agent’s labels')
+  return api.call('PATCH', buildAgentPath(agent), { labels: edit(enrollment.labels) })
 }

@@ -3,9 +3,9 @@ import type {
   LimitsDocument,
   NodeLimitsDocument,
 } from '../../src/server/features/limits/limit-documents.ts'
-import { certificatesOf, exceededLimitsOf, refusalsOf } from './limit-totals.ts'
+import { listCertificates, sumExceededLimits, sumRefusals } from './limit-totals.ts'
 
-const nodeOf = (node: Partial<NodeLimitsDocument>, index: number): NodeLimitsDocument => ({
+const createNode = (node: Partial<NodeLimitsDocument>, index: number): NodeLimitsDocument => ({
   node_id: `n${index + 1}`,
   exceeded: [],
   refusals: [],
@@ -16,16 +16,16 @@ const nodeOf = (node: Partial<NodeLimitsDocument>, index: number): NodeLimitsDoc
   ...node,
 })
 
-const limitsOf = (...nodes: readonly Partial<NodeLimitsDocument>[]): LimitsDocument => ({
-  nodes: nodes.map(nodeOf),
+const createLimits = (...nodes: readonly Partial<NodeLimitsDocument>[]): LimitsDocument => ({
+  nodes: nodes.map(createNode),
   missing_nodes: [],
 })
 
-test('certificatesOf: lists a certificate shared by several nodes once, soonest expiry first', () => {
+test('listCertificates: lists a certificate shared by several nodes once, soonest expiry first', () => {
   const late = { port: 'proxy', expires_at: '2027-01-01T00:00:00Z' } as const
   const soon = { port: 'admin', expires_at: '2026-01-01T00:00:00Z' } as const
   expect(
-    certificatesOf(limitsOf({ certificates: [late, soon] }, { certificates: [late] })),
+    listCertificates(createLimits({ certificates: [late, soon] }, { certificates: [late] })),
   ).toEqual([
     { ...soon, nodes: ['n1'] },
     { ...late, nodes: ['n1', 'n2'] },
@@ -34,10 +34,10 @@ test('certificatesOf: lists a certificate shared by several nodes once, soonest 
 
 test('refusals and exceeded limits are summed over all nodes, omitting zero counts', () => {
   const refusal = { port: 'proxy', reason: 'expired', total: 2 } as const
-  const limits = limitsOf(
+  const limits = createLimits(
     { refusals: [refusal], exceeded: [{ limit: 'max_conns', total: 0 }] },
     { refusals: [refusal], exceeded: [{ limit: 'max_head', total: 3 }] },
   )
-  expect(refusalsOf(limits)).toEqual([{ name: 'expired (proxy port)', total: 4 }])
-  expect(exceededLimitsOf(limits)).toEqual([{ name: 'max_head', total: 3 }])
+  expect(sumRefusals(limits)).toEqual([{ name: 'expired (proxy port)', total: 4 }])
+  expect(sumExceededLimits(limits)).toEqual([{ name: 'max_head', total: 3 }])
 })

@@ -9,7 +9,7 @@ type Port = NonNullable<NodeLimitsDocument['ports']>[number]
 type Ban = NodeLimitsDocument['bans'][number]
 
 /** An item together with the ids of the nodes that report it. */
-export type OnNodes<Fact> = Fact & { readonly nodes: readonly string[] }
+export type WithNodes<Item> = Item & { readonly nodes: readonly string[] }
 
 /** A count summed over all nodes. */
 export interface Total {
@@ -18,45 +18,45 @@ export interface Total {
 }
 
 /** Lists the ports' certificates, soonest expiry first. */
-export function certificatesOf(limits: LimitsDocument): OnNodes<Certificate>[] {
-  return onNodes(limits, ({ certificates }) => certificates).toSorted((a, b) =>
+export function listCertificates(limits: LimitsDocument): WithNodes<Certificate>[] {
+  return mergeAcrossNodes(limits, ({ certificates }) => certificates).toSorted((a, b) =>
     a.expires_at.localeCompare(b.expires_at),
   )
 }
 
 /** Lists each port's access policy, unauthenticated ports first. */
-export function portsOf(limits: LimitsDocument): OnNodes<Port>[] {
-  return onNodes(limits, ({ ports = [] }) => ports).toSorted(
+export function listPorts(limits: LimitsDocument): WithNodes<Port>[] {
+  return mergeAcrossNodes(limits, ({ ports = [] }) => ports).toSorted(
     (a, b) => Number(b.open) - Number(a.open),
   )
 }
 
-export function bansOf(limits: LimitsDocument): OnNodes<Ban>[] {
-  return onNodes(limits, ({ bans }) => bans)
+export function listBans(limits: LimitsDocument): WithNodes<Ban>[] {
+  return mergeAcrossNodes(limits, ({ bans }) => bans)
 }
 
-export function keySetsOf(
+export function listKeySets(
   limits: LimitsDocument,
-): OnNodes<NodeLimitsDocument['key_sets'][number]>[] {
-  return onNodes(limits, ({ key_sets: sets }) => sets)
+): WithNodes<NodeLimitsDocument['key_sets'][number]>[] {
+  return mergeAcrossNodes(limits, ({ key_sets: sets }) => sets)
 }
 
 /** Sums the auth rejections on all nodes since they started, most frequent first. */
-export function refusalsOf({ nodes }: LimitsDocument): Total[] {
-  return totalsOf(
+export function sumRefusals({ nodes }: LimitsDocument): Total[] {
+  return sumByName(
     nodes.flatMap(({ refusals }) =>
       refusals.map(({ port, reason, total }) => [`${reason} (${port} port)`, total] as const),
     ),
   )
 }
 
-export function exceededLimitsOf({ nodes }: LimitsDocument): Total[] {
-  return totalsOf(
+export function sumExceededLimits({ nodes }: LimitsDocument): Total[] {
+  return sumByName(
     nodes.flatMap(({ exceeded }) => exceeded.map(({ limit, total }) => [limit, total] as const)),
   )
 }
 
-function totalsOf(counts: readonly (readonly [name: string, count: number])[]): Total[] {
+function sumByName(counts: readonly (readonly [name: string, count: number])[]): Total[] {
   const totals = new Map<string, number>()
   for (const [name, count] of counts) totals.set(name, (totals.get(name) ?? 0) + count)
   return [...totals]
@@ -65,17 +65,17 @@ function totalsOf(counts: readonly (readonly [name: string, count: number])[]): 
     .toSorted((a, b) => b.total - a.total)
 }
 
-function onNodes<Fact extends object>(
+function mergeAcrossNodes<Item extends object>(
   { nodes }: LimitsDocument,
-  read: (node: NodeLimitsDocument) => readonly Fact[],
-): OnNodes<Fact>[] {
-  const found = new Map<string, OnNodes<Fact>>()
+  getItems: (node: NodeLimitsDocument) => readonly Item[],
+): WithNodes<Item>[] {
+  const merged = new Map<string, WithNodes<Item>>()
   for (const node of nodes) {
-    for (const fact of read(node)) {
-      const key = JSON.stringify(fact)
-      const ids = [...(found.get(key)?.nodes ?? []), node.node_id]
-      found.set(key, { ...fact, nodes: ids.toSorted(compareNaturally) })
+    for (const item of getItems(node)) {
+      const key = JSON.stringify(item)
+      const ids = [...(merged.get(key)?.nodes ?? []), node.node_id]
+      merged.set(key, { ...item, nodes: ids.toSorted(compareNaturally) })
     }
   }
-  return [...found.values()]
+  return [...merged.values()]
 }

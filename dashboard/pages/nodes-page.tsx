@@ -10,12 +10,12 @@ import type {
 import { compareNaturally } from '../../src/std/natural-order.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Action } from '../parts/action.tsx'
-import { Facts } from '../parts/facts.tsx'
-import { bytesText, countOf, countText, shareText } from '../parts/quantities.ts'
-import { Failure, State, type Tone } from '../parts/state.tsx'
+import { PropertyList } from '../parts/property-list.tsx'
+import { formatBytes, pluralize, formatCount, formatPercent } from '../parts/quantities.ts'
+import { ErrorNotice, StatusIndicator, type Tone } from '../parts/state.tsx'
 import { Age } from '../parts/time.tsx'
-import { hrefOf } from '../router.ts'
-import { disagreements } from './disagreements.ts'
+import { buildHref } from '../router.ts'
+import { findDisagreements } from './disagreements.ts'
 
 /** Shows a card for each node with its statistics and admin actions. */
 export function NodesPage(): JSX.Element {
@@ -25,26 +25,31 @@ export function NodesPage(): JSX.Element {
   )
   const nodes = value?.nodes ?? []
   const sorted = nodes.toSorted((a, b) => compareNaturally(a.id, b.id))
-  const present = sorted.filter(({ status }) => status !== 'left')
-  const left = sorted.filter(({ status }) => status === 'left')
+  const currentNodes = sorted.filter(({ status }) => status !== 'left')
+  const departedNodes = sorted.filter(({ status }) => status === 'left')
   return (
     <>
       <h1>Nodes</h1>
-      <Failure failure={failure} />
-      {disagreements(nodes).map((text) => (
+      <ErrorNotice failure={failure} />
+      {findDisagreements(nodes).map((text) => (
         <p key={text} class="notice">
           {text}
         </p>
       ))}
       <div class="cards">
-        {present.map((node) => (
-          <NodeCard key={node.id} node={node} isOnly={present.length === 1} changed={refresh} />
+        {currentNodes.map((node) => (
+          <NodeCard
+            key={node.id}
+            node={node}
+            isOnlyNode={currentNodes.length === 1}
+            onChange={refresh}
+          />
         ))}
       </div>
-      {left.length > 0 && (
+      {departedNodes.length > 0 && (
         <p class="label">
-          Shut down gracefully: {left.map(({ id }) => id).join(', ')}. They are removed from this
-          list after a while.
+          Shut down gracefully: {departedNodes.map(({ id }) => id).join(', ')}. They are removed
+          from this list after a while.
         </p>
       )}
     </>
@@ -53,122 +58,124 @@ export function NodesPage(): JSX.Element {
 
 interface CardProps {
   readonly node: NodeDocument
-  readonly isOnly: boolean
+  readonly isOnlyNode: boolean
   /** Called after an admin action on the node. */
-  readonly changed: () => void
+  readonly onChange: () => void
 }
 
-function NodeCard({ node, isOnly, changed }: CardProps): JSX.Element {
+function NodeCard({ node, isOnlyNode, onChange }: CardProps): JSX.Element {
   const { id, status, report, error } = node
-  const { tone, word } = stateOf(node)
+  const { tone, label } = describeNodeState(node)
   return (
     <section class="card" data-node={id} data-status={status}>
       <header>
         <h2>{id}</h2>
-        <State tone={tone}>{word}</State>
+        <StatusIndicator tone={tone}>{label}</StatusIndicator>
       </header>
       {error !== undefined && <p class="notice">No report from this node: {error}.</p>}
       {status === 'active' ? (
-        <Facts
-          facts={[
+        <PropertyList
+          entries={[
             [
               'Endpoints',
-              <a href={hrefOf(['endpoints'], { node: id })}>{countText(node.endpoints)}</a>,
+              <a href={buildHref(['endpoints'], { node: id })}>{formatCount(node.endpoints)}</a>,
             ],
-            ['Tunnels', countText(node.tunnels)],
-            ...(report === undefined ? [] : reportFacts(report)),
+            ['Tunnels', formatCount(node.tunnels)],
+            ...(report === undefined ? [] : buildReportRows(report)),
             ['Proxy port', node.proxy_addr],
           ]}
         />
       ) : (
         <>
           <p>Its agents reconnect to other nodes.</p>
-          <Facts facts={[['Proxy port', node.proxy_addr]]} />
+          <PropertyList entries={[['Proxy port', node.proxy_addr]]} />
         </>
       )}
       {status === 'active' && (
         <NodeActions
           id={id}
           isDraining={report?.draining === true}
-          isOnly={isOnly}
-          done={changed}
+          isOnlyNode={isOnlyNode}
+          onChange={onChange}
         />
       )}
     </section>
   )
 }
 
-function reportFacts(report: NodeReport): readonly (readonly [string, JSX.Element | string])[] {
+function buildReportRows(report: NodeReport): readonly (readonly [string, JSX.Element | string])[] {
   const { version, commit, node_version: nodeVersion } = report
-  const known = (count: number | undefined): string =>
-    count === undefined ? '–' : countText(count)
+  const formatOptionalCount = (count: number | undefined): string =>
+    count === undefined ? '–' : formatCount(count)
   return [
-    ['Requests in flight', countText(report.requests_in_flight)],
-    ['Relayed to peers', known(report.relayed_out)],
-    ['Relayed from peers', known(report.relayed_in)],
-    ['Event loop utilization', shareText(report.event_loop_busy)],
+    ['Requests in flight', formatCount(report.requests_in_flight)],
+    ['Relayed to peers', formatOptionalCount(report.relayed_out)],
+    ['Relayed from peers', formatOptionalCount(report.relayed_in)],
+    ['Event loop utilization', formatPercent(report.event_loop_busy)],
     [
       'Memory',
       <span
-        title={`Heap: ${bytesText(report.heap_bytes)} of ${bytesText(report.heap_limit_bytes)}`}
+        title={`Heap: ${formatBytes(report.heap_bytes)} of ${formatBytes(report.heap_limit_bytes)}`}
       >
-        {bytesText(report.memory_bytes)}
+        {formatBytes(report.memory_bytes)}
       </span>,
     ],
-    ['Uptime', <Age of={report.started_at} />],
+    ['Uptime', <Age since={report.started_at} />],
     ['Version', <span title={`${commit ?? ''} Node.js ${nodeVersion}`.trim()}>{version}</span>],
   ]
 }
 
-function stateOf({ status, report, error }: NodeDocument): { tone: Tone; word: string } {
-  if (status === 'unreachable') return { tone: 'bad', word: 'Unreachable' }
-  if (report?.draining === true) return { tone: 'warning', word: 'Drained' }
-  if (error !== undefined) return { tone: 'warning', word: 'Active, no report' }
-  return { tone: 'good', word: 'Active' }
+function describeNodeState({ status, report, error }: NodeDocument): { tone: Tone; label: string } {
+  if (status === 'unreachable') return { tone: 'bad', label: 'Unreachable' }
+  if (report?.draining === true) return { tone: 'warning', label: 'Drained' }
+  if (error !== undefined) return { tone: 'warning', label: 'Active, no report' }
+  return { tone: 'good', label: 'Active' }
 }
 
 interface ActionsProps {
   readonly id: string
   readonly isDraining: boolean
-  readonly isOnly: boolean
-  readonly done: () => void
+  readonly isOnlyNode: boolean
+  readonly onChange: () => void
 }
 
-function NodeActions({ id, isDraining, isOnly, done }: ActionsProps): JSX.Element {
+function NodeActions({ id, isDraining, isOnlyNode, onChange }: ActionsProps): JSX.Element {
   const { api } = useApp()
-  const node = `/nodes/${encodeURIComponent(id)}`
+  const nodePath = `/nodes/${encodeURIComponent(id)}`
   const drain = async (): Promise<string> => {
-    const { tunnels } = await api.call<DrainDocument>('POST', `${node}/drain`)
-    done()
-    return `${countOf(tunnels, 'tunnel')} to move.`
+    const { tunnels } = await api.call<DrainDocument>('POST', `${nodePath}/drain`)
+    onChange()
+    return `${pluralize(tunnels, 'tunnel')} to move.`
   }
-  const undo = async (): Promise<string> => {
-    await api.call<DrainDocument>('DELETE', `${node}/drain`)
-    done()
+  const undrain = async (): Promise<string> => {
+    await api.call<DrainDocument>('DELETE', `${nodePath}/drain`)
+    onChange()
     return 'The node accepts requests and tunnels again.'
   }
   const rebalance = async (): Promise<string> => {
-    const { moving } = await api.call<RebalanceDocument>('POST', `${node}/rebalance`)
-    done()
-    return moving === 0 ? 'The node has no more tunnels than average.' : `Moving ${countOf(moving, 'tunnel')}.`
+    const { moving } = await api.call<RebalanceDocument>('POST', `${nodePath}/rebalance`)
+    onChange()
+    return moving === 0
+      ? 'The node has no more tunnels than average.'
+      : `Moving ${pluralize(moving, 'tunnel')}.`
   }
   // The drain and undrain buttons share a key, so that focus is kept when one replaces the other.
   if (isDraining) {
     return (
       <footer>
-        <Action key="drain" label="Undrain" run={undo} />
+        <Action key="drain" label="Undrain" run={undrain} />
       </footer>
     )
   }
-  const question = isOnly
+  const question = isOnlyNode
     ? `No other node can take over the tunnels of ${id}. Load balancers will stop sending it ` +
       'traffic.'
     : `The tunnels of ${id} will move to other nodes, and load balancers will stop sending it ` +
       'traffic. No requests will fail.'
   return (
     <footer>
-      <Action key="drain" label="Drain" question={question} run={drain} />
-      {!isOnly && <Action key="rebalance" label="Rebalance" run={rebalance} />}
+      <Action key="drain" label="Drain" confirmation={question} run={drain} />
+      {!isOnlyNode && <Action key="rebalance" label="Rebalance" run={rebalance} />}
     </footer>
   )
 }

@@ -6,15 +6,15 @@ import type { ProblemsDocument } from '../../src/server/features/problems/proble
 import type { TrafficDocument } from '../../src/server/features/traffic/traffic-operations.ts'
 import { useApp, useDocument } from '../app.ts'
 import { EventList } from '../parts/event-list.tsx'
-import { causeText, FailureCauses } from '../parts/failure-causes.tsx'
-import { Figures } from '../parts/figures.tsx'
-import { countText } from '../parts/quantities.ts'
-import { Failure, MissingNodes, sentence, State } from '../parts/state.tsx'
+import { describeCause, FailureCauses } from '../parts/failure-causes.tsx'
+import { Stats } from '../parts/stats.tsx'
+import { formatCount } from '../parts/quantities.ts'
+import { ErrorNotice, MissingNodes, toSentence, StatusIndicator } from '../parts/state.tsx'
 import { Age } from '../parts/time.tsx'
-import { sumOf, TrafficCharts } from '../parts/traffic-charts.tsx'
-import { hrefOf } from '../router.ts'
+import { sumValues, TrafficCharts } from '../parts/traffic-charts.tsx'
+import { buildHref } from '../router.ts'
 import { FirstStart } from './first-start.tsx'
-import { failingEndpoints, healthOf, type Problem } from './health.ts'
+import { findFailingEndpoints, assessHealth, type Problem } from './health.ts'
 
 /** The overview page: a cluster health summary and the last 15 minutes of traffic. */
 export function OverviewPage(): JSX.Element {
@@ -25,27 +25,27 @@ export function OverviewPage(): JSX.Element {
   if (endpoints?.total === 0) {
     return (
       <FirstStart>
-        <HealthNote cluster={cluster} traffic={undefined} isFirstStart />
+        <HealthSummary cluster={cluster} traffic={undefined} isFirstStart />
       </FirstStart>
     )
   }
   return (
     <>
       <h1 class="hidden">Overview</h1>
-      <HealthNote cluster={cluster} traffic={traffic.value} />
-      <Failure failure={traffic.failure} />
+      <HealthSummary cluster={cluster} traffic={traffic.value} />
+      <ErrorNotice failure={traffic.failure} />
       {traffic.value !== undefined && (
         <>
           <TrafficCharts traffic={traffic.value} />
-          <ClusterFigures cluster={cluster} traffic={traffic.value} />
+          <ClusterStats cluster={cluster} traffic={traffic.value} />
           <MissingNodes nodes={traffic.value.missing_nodes} />
           <div class="columns">
             <FailingEndpoints traffic={traffic.value} />
             <section>
               <h2>Failure causes, last 15 min</h2>
-              <FailureCauses of={traffic.value} />
+              <FailureCauses outcomes={traffic.value} />
               <p>
-                <a href={hrefOf(['requests'], { status: '5xx' })}>View failing requests live</a>
+                <a href={buildHref(['requests'], { status: '5xx' })}>View failing requests live</a>
               </p>
             </section>
             <section>
@@ -60,7 +60,7 @@ export function OverviewPage(): JSX.Element {
 }
 
 /** The health headline. It reports a healthy cluster only once the nodes' problems have loaded. */
-function HealthNote(props: {
+function HealthSummary(props: {
   readonly cluster: ClusterDocument
   readonly traffic: TrafficDocument | undefined
   /** True while there are no endpoints. Only problems are shown then. */
@@ -70,38 +70,38 @@ function HealthNote(props: {
   const nowMs = useApp().nowMs.value
   const { value: limits } = useDocument<LimitsDocument>('/limits', 30_000)
   const { value: reported, failure } = useDocument<ProblemsDocument>('/problems', 5_000)
-  const { summary, problems } = healthOf({ cluster, traffic, limits, reported, nowMs })
+  const { summary, problems } = assessHealth({ cluster, traffic, limits, reported, nowMs })
   if (isFirstStart && problems.length === 0 && failure === undefined) return null
-  const isWell = problems.length === 0 && reported !== undefined && failure === undefined
+  const isHealthy = problems.length === 0 && reported !== undefined && failure === undefined
   return (
     <div class="health">
-      {isWell && <State tone="good">All is well.</State>}
+      {isHealthy && <StatusIndicator tone="good">All is well.</StatusIndicator>}
       {problems.map((problem) => (
         <ProblemLine key={problem.text} problem={problem} />
       ))}
-      {failure !== undefined && <ProblemLine problem={unreadProblems(failure.message)} />}
+      {failure !== undefined && <ProblemLine problem={createLoadFailureProblem(failure.message)} />}
       {!isFirstStart && <p>{summary}</p>}
     </div>
   )
 }
 
-function unreadProblems(reason: string): Problem {
+function createLoadFailureProblem(reason: string): Problem {
   const text = 'Could not load the nodes’ problems.'
-  return { tone: 'warning', text, detail: sentence(reason), page: 'nodes' }
+  return { tone: 'warning', text, detail: toSentence(reason), page: 'nodes' }
 }
 
 function ProblemLine({ problem }: { readonly problem: Problem }): JSX.Element {
   const { tone, text, detail, since, page, query } = problem
   return (
     <div>
-      <a href={hrefOf([page], query)}>
-        <State tone={tone}>{text}</State>
+      <a href={buildHref([page], query)}>
+        <StatusIndicator tone={tone}>{text}</StatusIndicator>
       </a>
       {detail !== undefined && (
         <p class="remedy">
           {since !== undefined && (
             <>
-              Started <Age of={since} /> ago.{' '}
+              Started <Age since={since} /> ago.{' '}
             </>
           )}
           {detail}
@@ -112,7 +112,7 @@ function ProblemLine({ problem }: { readonly problem: Problem }): JSX.Element {
 }
 
 function FailingEndpoints({ traffic }: { readonly traffic: TrafficDocument }): JSX.Element | null {
-  const endpoints = failingEndpoints(traffic)
+  const endpoints = findFailingEndpoints(traffic)
   if (endpoints.length === 0) return null
   return (
     <section>
@@ -121,11 +121,11 @@ function FailingEndpoints({ traffic }: { readonly traffic: TrafficDocument }): J
         {endpoints.map(({ id, tenantId, cause, failed, requests }) => (
           <li key={JSON.stringify([tenantId, id])}>
             <span>
-              <a href={hrefOf(['endpoints', id], { tenant: tenantId })}>{id}</a>
-              <span class="detail">{causeText(cause)}</span>
+              <a href={buildHref(['endpoints', id], { tenant: tenantId })}>{id}</a>
+              <span class="detail">{describeCause(cause)}</span>
             </span>
             <span class="number">
-              {countText(failed)} of {countText(requests)}
+              {formatCount(failed)} of {formatCount(requests)}
             </span>
           </li>
         ))}
@@ -135,27 +135,27 @@ function FailingEndpoints({ traffic }: { readonly traffic: TrafficDocument }): J
 }
 
 /** Key cluster-wide numbers. */
-function ClusterFigures(props: {
+function ClusterStats(props: {
   readonly cluster: ClusterDocument
   readonly traffic: TrafficDocument
 }): JSX.Element {
   const { nodes, endpoints, tunnels, requests_in_flight: inFlight } = props.cluster
   const { points } = props.traffic
   return (
-    <Figures
-      figures={[
-        { name: 'Nodes', value: countText(nodes.active), href: hrefOf(['nodes']) },
-        { name: 'Endpoints', value: countText(endpoints), href: hrefOf(['endpoints']) },
-        { name: 'Tunnels', value: countText(tunnels) },
-        { name: 'Requests in flight', value: countText(inFlight) },
+    <Stats
+      stats={[
+        { name: 'Nodes', value: formatCount(nodes.active), href: buildHref(['nodes']) },
+        { name: 'Endpoints', value: formatCount(endpoints), href: buildHref(['endpoints']) },
+        { name: 'Tunnels', value: formatCount(tunnels) },
+        { name: 'Requests in flight', value: formatCount(inFlight) },
         {
           name: 'Retries, last 15 min',
-          value: countText(sumOf(points.map(({ retries }) => retries))),
+          value: formatCount(sumValues(points.map(({ retries }) => retries))),
           title: 'Requests that were retried on another upstream after a failure',
         },
         {
           name: 'Limited, last 15 min',
-          value: countText(sumOf(points.map(({ limited }) => limited))),
+          value: formatCount(sumValues(points.map(({ limited }) => limited))),
           title: 'Requests and connections that were rejected or closed because of a limit',
         },
       ]}

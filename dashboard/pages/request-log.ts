@@ -7,7 +7,7 @@ import type { ApiClient, ApiFailure } from '../api/api-client.ts'
 import { EventFeed } from '../api/event-feed.ts'
 
 /** How many requests the page keeps. Older ones are dropped. */
-const KEPT_MAX = 500
+const REQUESTS_MAX = 500
 
 /** A request with a stable key for rendering. */
 export interface LoggedRequest extends RequestDocument {
@@ -25,8 +25,8 @@ export class RequestLog {
   private readonly api: ApiClient
   private path = ''
   private feed: EventFeed<RequestsDocument> | undefined
-  private stopWatching = (): void => {}
-  private count = 0
+  private unsubscribe = (): void => {}
+  private nextKey = 0
 
   constructor(api: ApiClient) {
     this.api = api
@@ -50,22 +50,22 @@ export class RequestLog {
   }
 
   close(): void {
-    this.stopWatching()
+    this.unsubscribe()
     this.feed?.close()
     this.feed = undefined
   }
 
   private connect(): void {
     this.close()
-    const receive = (document: RequestsDocument): void => this.receive(document)
-    this.feed = new EventFeed({ api: this.api, path: this.path, receive })
-    this.stopWatching = this.feed.failure.subscribe((failure) => (this.failure.value = failure))
+    const onData = (document: RequestsDocument): void => this.receive(document)
+    this.feed = new EventFeed({ api: this.api, path: this.path, onData })
+    this.unsubscribe = this.feed.failure.subscribe((failure) => (this.failure.value = failure))
   }
 
   private receive({ requests, skipped, missing_nodes: missing }: RequestsDocument): void {
-    const added = requests.map((request) => ({ ...request, key: this.count++ })).toReversed()
+    const added = requests.map((request) => ({ ...request, key: this.nextKey++ })).toReversed()
     batch(() => {
-      this.requests.value = [...added, ...this.requests.value].slice(0, KEPT_MAX)
+      this.requests.value = [...added, ...this.requests.value].slice(0, REQUESTS_MAX)
       this.skipped.value += skipped
       this.missingNodes.value = missing
     })

@@ -3,14 +3,14 @@ import { useEffect, useMemo } from 'preact/hooks'
 import type { JSX } from 'preact'
 import type { ClusterDocument } from '../../src/server/features/nodes/cluster-operations.ts'
 import { useApp, useDocument } from '../app.ts'
-import { Choice, choiceOf } from '../parts/choice.tsx'
-import { countOf, countText } from '../parts/quantities.ts'
+import { Select, parseOption } from '../parts/select.tsx'
+import { pluralize, formatCount } from '../parts/quantities.ts'
 import { RequestTable } from '../parts/request-table.tsx'
 import { saveFile } from '../parts/save-file.ts'
 import { SearchField } from '../parts/search-field.tsx'
-import { Empty, Failure, MissingNodes } from '../parts/state.tsx'
+import { EmptyState, ErrorNotice, MissingNodes } from '../parts/state.tsx'
 import { CaptureLink, CaptureList } from './captures.tsx'
-import { harOf } from './har.ts'
+import { serializeHar } from './har.ts'
 import { RequestLog } from './request-log.ts'
 import { RequestRow } from './request-row.tsx'
 
@@ -51,7 +51,7 @@ export function RequestsPage(): JSX.Element {
   useEffect(() => () => log.close(), [log])
   const { value: cluster } = useDocument<ClusterDocument>('/cluster', 2_000)
   const save = (): void => {
-    saveFile('piko-requests.har', harOf(log.requests.value, cluster?.version ?? ''))
+    saveFile('piko-requests.har', serializeHar(log.requests.value, cluster?.version ?? ''))
   }
   const isPaused = log.isPaused.value
   return (
@@ -61,19 +61,19 @@ export function RequestsPage(): JSX.Element {
         <SearchField
           label="Endpoint"
           value={endpoint}
-          search={(text) => router.setQuery({ endpoint: text })}
+          onSearch={(text) => router.setQuery({ endpoint: text })}
         />
-        <Choice
+        <Select
           label="Status"
-          value={choiceOf(STATUSES, query.get('status'), '')}
+          value={parseOption(STATUSES, query.get('status'), '')}
           options={STATUSES}
-          choose={(status) => router.setQuery({ status })}
+          onChange={(status) => router.setQuery({ status })}
         />
-        <Choice
+        <Select
           label="Method"
-          value={choiceOf(METHODS, query.get('method'), '')}
+          value={parseOption(METHODS, query.get('method'), '')}
           options={METHODS}
-          choose={(method) => router.setQuery({ method })}
+          onChange={(method) => router.setQuery({ method })}
         />
         <button type="button" onClick={() => log.setPaused(!isPaused)}>
           {isPaused ? 'Resume' : 'Pause'}
@@ -84,14 +84,14 @@ export function RequestsPage(): JSX.Element {
         {endpoint !== '' && (
           <CaptureLink endpoint={{ id: endpoint, tenantId: query.get('tenant') ?? '' }} />
         )}
-        <span class="label count">{countOf(log.requests.value.length, 'request')}</span>
+        <span class="label count">{pluralize(log.requests.value.length, 'request')}</span>
       </header>
-      <Failure failure={log.failure.value} />
+      <ErrorNotice failure={log.failure.value} />
       <MissingNodes nodes={log.missingNodes.value} />
       {endpoint === '' && <CaptureList />}
       {log.skipped.value > 0 && (
         <p class="label">
-          {countText(log.skipped.value)} requests were skipped because this page shows at most 50
+          {formatCount(log.skipped.value)} requests were skipped because this page shows at most 50
           per second. To see them all, add a filter or capture an endpoint.
         </p>
       )}
@@ -101,10 +101,10 @@ export function RequestsPage(): JSX.Element {
 }
 
 function RequestRows({ log }: { readonly log: RequestLog }): JSX.Element | null {
-  const open = useSignal<number | undefined>(undefined)
+  const expandedKey = useSignal<number | undefined>(undefined)
   const toggle = (key: number): void => {
-    const isOpening = open.value !== key
-    open.value = isOpening ? key : undefined
+    const isOpening = expandedKey.value !== key
+    expandedKey.value = isOpening ? key : undefined
     // Pause, so that new requests don't scroll the expanded row away.
     if (isOpening) log.setPaused(true)
   }
@@ -112,9 +112,11 @@ function RequestRows({ log }: { readonly log: RequestLog }): JSX.Element | null 
   if (requests.length === 0) {
     if (log.failure.value !== undefined) return null
     return (
-      <Empty title={log.isPaused.value ? 'Paused.' : 'Waiting for the next request.'}>
-        <p>Requests appear here when they complete. For earlier ones, see the nodes’ access logs.</p>
-      </Empty>
+      <EmptyState title={log.isPaused.value ? 'Paused.' : 'Waiting for the next request.'}>
+        <p>
+          Requests appear here when they complete. For earlier ones, see the nodes’ access logs.
+        </p>
+      </EmptyState>
     )
   }
   return (
@@ -123,8 +125,8 @@ function RequestRows({ log }: { readonly log: RequestLog }): JSX.Element | null 
         <RequestRow
           key={request.key}
           request={request}
-          isOpen={open.value === request.key}
-          toggle={() => toggle(request.key)}
+          isOpen={expandedKey.value === request.key}
+          onToggle={() => toggle(request.key)}
         />
       ))}
     </RequestTable>

@@ -9,51 +9,49 @@ import type {
 import type { RevocationsDocument } from '../../src/server/features/revocations/revocations.ts'
 import { useApp, useDocument } from '../app.ts'
 import { Action } from '../parts/action.tsx'
-import { countOf, countText } from '../parts/quantities.ts'
-import { Failure, MissingNodes, State } from '../parts/state.tsx'
-import { Age, Until } from '../parts/time.tsx'
-import { hrefOf } from '../router.ts'
+import { pluralize, formatCount } from '../parts/quantities.ts'
+import { ErrorNotice, MissingNodes, StatusIndicator } from '../parts/state.tsx'
+import { Age, TimeUntil } from '../parts/time.tsx'
+import { buildHref } from '../router.ts'
 import { AutomaticCertificates } from './automatic-certificates.tsx'
 import { EXPIRES_SOON_MS } from './health.ts'
 import {
-  bansOf,
-  certificatesOf,
-  exceededLimitsOf,
-  keySetsOf,
-  portsOf,
-  refusalsOf,
+  listBans,
+  listCertificates,
+  sumExceededLimits,
+  listKeySets,
+  listPorts,
+  sumRefusals,
   type Total,
 } from './limit-totals.ts'
 
 /** The security page: port access, certificates, bans, blocks, revocations and rejections. */
 export function SecurityPage(): JSX.Element {
   const { value: limits, failure, refresh } = useDocument<LimitsDocument>('/limits', 3_000)
-  const { value: automatic, refresh: reread } = useDocument<CertificatesDocument>(
+  const { value: acme, refresh: refreshAcme } = useDocument<CertificatesDocument>(
     '/certificates',
     5_000,
   )
-  const hasAutomatic = automatic?.directory !== undefined
+  const hasAcme = acme?.directory !== undefined
   return (
     <>
       <h1>Security</h1>
-      <Failure failure={failure} />
+      <ErrorNotice failure={failure} />
       {limits !== undefined && (
         <>
           <MissingNodes nodes={limits.missing_nodes} />
           <div class="columns">
             <InvalidRules />
             <Ports limits={limits} />
-            {(!hasAutomatic || certificatesOf(limits).length > 0) && (
-              <Certificates limits={limits} />
-            )}
+            {(!hasAcme || listCertificates(limits).length > 0) && <Certificates limits={limits} />}
             <KeySets limits={limits} />
-            <Bans limits={limits} changed={refresh} />
+            <Bans limits={limits} onChange={refresh} />
             <Blocks />
             <Revocations />
-            <Totals title="Rejected as unauthorized" totals={refusalsOf(limits)} />
-            <Totals title="Limits exceeded" totals={exceededLimitsOf(limits)} />
+            <Totals title="Rejected as unauthorized" totals={sumRefusals(limits)} />
+            <Totals title="Limits exceeded" totals={sumExceededLimits(limits)} />
           </div>
-          {hasAutomatic && <AutomaticCertificates of={automatic} changed={reread} />}
+          {hasAcme && <AutomaticCertificates status={acme} onChange={refreshAcme} />}
         </>
       )}
     </>
@@ -65,104 +63,114 @@ interface LimitsProps {
 }
 
 function Ports({ limits }: LimitsProps): JSX.Element {
-  const older = limits.nodes.filter(({ ports }) => ports === undefined).map((node) => node.node_id)
+  const legacyNodeIds = limits.nodes
+    .filter(({ ports }) => ports === undefined)
+    .map((node) => node.node_id)
   return (
     <section>
       <h2>Port access</h2>
       <ul class="rows ports">
-        {portsOf(limits).map(({ port, access, open, nodes }) => (
+        {listPorts(limits).map(({ port, access, open, nodes }) => (
           <li key={`${port} ${access}`}>
             <span>
-              <State tone={open ? 'warning' : 'good'}>{port} port</State>
+              <StatusIndicator tone={open ? 'warning' : 'good'}>{port} port</StatusIndicator>
               <span class="detail">{nodes.join(', ')}</span>
             </span>
             <span>{open ? 'no authentication' : access}</span>
           </li>
         ))}
       </ul>
-      {older.length > 0 && <p class="label">Not reported by {older.join(', ')} (older version).</p>}
+      {legacyNodeIds.length > 0 && (
+        <p class="label">Not reported by {legacyNodeIds.join(', ')} (older version).</p>
+      )}
     </section>
   )
 }
 
 function Certificates({ limits }: LimitsProps): JSX.Element {
   const { nowMs } = useApp()
-  const toneOf = (end: string, renewBy: string | undefined) => {
-    if (Date.parse(end) <= nowMs.value) return 'bad'
-    const soonMs = renewBy === undefined ? Date.parse(end) - EXPIRES_SOON_MS : Date.parse(renewBy)
-    return soonMs <= nowMs.value ? 'warning' : 'good'
+  const getExpiryTone = (expiresAt: string, renewBy: string | undefined) => {
+    if (Date.parse(expiresAt) <= nowMs.value) return 'bad'
+    const warnAtMs =
+      renewBy === undefined ? Date.parse(expiresAt) - EXPIRES_SOON_MS : Date.parse(renewBy)
+    return warnAtMs <= nowMs.value ? 'warning' : 'good'
   }
   return (
-    <Part title="Certificates" none="No port has a certificate: connections are not encrypted.">
-      {certificatesOf(limits).map(({ port, expires_at: end, renew_by: renewBy, nodes }) => (
-        <li key={`${port} ${end} ${renewBy}`}>
+    <ListSection
+      title="Certificates"
+      emptyText="No port has a certificate: connections are not encrypted."
+    >
+      {listCertificates(limits).map(({ port, expires_at: expiresAt, renew_by: renewBy, nodes }) => (
+        <li key={`${port} ${expiresAt} ${renewBy}`}>
           <span>
-            <State tone={toneOf(end, renewBy)}>{port} port</State>
+            <StatusIndicator tone={getExpiryTone(expiresAt, renewBy)}>{port} port</StatusIndicator>
             <span class="detail">{nodes.join(', ')}</span>
           </span>
           <span class="number">
-            expires <Until time={end} />, on {new Date(end).toLocaleDateString()}
+            expires <TimeUntil time={expiresAt} />, on {new Date(expiresAt).toLocaleDateString()}
           </span>
         </li>
       ))}
-    </Part>
+    </ListSection>
   )
 }
 
 function KeySets({ limits }: LimitsProps): JSX.Element {
   return (
-    <Part title="Key sets (JWKS)" none="No port is configured with a JWKS.">
-      {keySetsOf(limits).map(({ url, keys, loaded, nodes }) => (
+    <ListSection title="Key sets (JWKS)" emptyText="No port is configured with a JWKS.">
+      {listKeySets(limits).map(({ url, keys, loaded, nodes }) => (
         <li key={`${url} ${nodes.join()}`}>
-          <State tone={loaded ? 'good' : 'bad'}>{url}</State>
-          <span class="number">{loaded ? countOf(keys, 'key') : 'failed to load'}</span>
+          <StatusIndicator tone={loaded ? 'good' : 'bad'}>{url}</StatusIndicator>
+          <span class="number">{loaded ? pluralize(keys, 'key') : 'failed to load'}</span>
         </li>
       ))}
-    </Part>
+    </ListSection>
   )
 }
 
-function Bans({ limits, changed }: LimitsProps & { readonly changed: () => void }): JSX.Element {
+function Bans({ limits, onChange }: LimitsProps & { readonly onChange: () => void }): JSX.Element {
   const { api } = useApp()
-  const lift = async (address: string): Promise<string> => {
+  const unban = async (address: string): Promise<string> => {
     const path = `/bans/${encodeURIComponent(address)}`
     const { missing_nodes: missing } = await api.call<UnbannedDocument>('DELETE', path)
-    changed()
-    return missing.length === 0 ? 'Unbanned.' : `${countOf(missing.length, 'node')} did not respond.`
+    onChange()
+    return missing.length === 0
+      ? 'Unbanned.'
+      : `${pluralize(missing.length, 'node')} did not respond.`
   }
   return (
-    <Part title="Banned IP addresses" none="No IP addresses are banned.">
-      {bansOf(limits).map(({ address, port, until, nodes }) => (
+    <ListSection title="Banned IP addresses" emptyText="No IP addresses are banned.">
+      {listBans(limits).map(({ address, port, until, nodes }) => (
         <li key={`${address} ${port} ${nodes.join()}`}>
           <span>
             {address}
             <span class="detail">
-              {port} port on {nodes.join(', ')}, expires <Until time={until} />
+              {port} port on {nodes.join(', ')}, expires <TimeUntil time={until} />
             </span>
           </span>
-          <Action label="Unban" run={async () => lift(address)} />
+          <Action label="Unban" run={async () => unban(address)} />
         </li>
       ))}
-    </Part>
+    </ListSection>
   )
 }
 
 function Blocks(): JSX.Element {
   const { value } = useDocument<BlocksDocument>('/blocks', 5_000)
   return (
-    <Part title="Blocked endpoints" none="No endpoints are blocked.">
+    <ListSection title="Blocked endpoints" emptyText="No endpoints are blocked.">
       {value?.blocks.map(({ endpoint_id: id, tenant_id: tenant, until, reason }) => (
         <li key={JSON.stringify([tenant, id])}>
           <span>
-            <a href={hrefOf(['endpoints', id], { tenant })}>{id}</a>
+            <a href={buildHref(['endpoints', id], { tenant })}>{id}</a>
             {reason !== undefined && <span class="detail">{reason}</span>}
           </span>
           <span class="number">
-            expires <Until time={until} />
+            expires <TimeUntil time={until} />
           </span>
         </li>
       ))}
-    </Part>
+    </ListSection>
   )
 }
 
@@ -170,16 +178,16 @@ function InvalidRules(): JSX.Element | undefined {
   const { rules = [] } = useDocument<RulesDocument>('/access/rules?invalid', 5_000).value ?? {}
   if (rules.length === 0) return undefined
   return (
-    <Part title="Invalid rules, which deny all requests" none="">
+    <ListSection title="Invalid rules, which deny all requests" emptyText="">
       {rules.map(({ name, invalid }) => (
         <li key={name}>
           <span>
-            <State tone="bad">{name}</State>
+            <StatusIndicator tone="bad">{name}</StatusIndicator>
             <span class="detail">{invalid}</span>
           </span>
         </li>
       ))}
-    </Part>
+    </ListSection>
   )
 }
 
@@ -192,52 +200,52 @@ function Revocations(): JSX.Element {
     return 'The tokens are valid again.'
   }
   return (
-    <Part title="Revoked tokens" none="No tokens are revoked.">
+    <ListSection title="Revoked tokens" emptyText="No tokens are revoked.">
       {value?.revocations.map(({ id, since }) => (
         <li key={id}>
           <span>
             {id}
             <span class="detail">
-              <Age of={since} /> ago
+              <Age since={since} /> ago
             </span>
           </span>
           <Action
             label="Restore"
-            question="Clients and agents with these tokens will be able to connect again."
+            confirmation="Clients and agents with these tokens will be able to connect again."
             run={async () => restore(id)}
           />
         </li>
       ))}
-    </Part>
+    </ListSection>
   )
 }
 
 function Totals({ title, totals }: { title: string; totals: readonly Total[] }): JSX.Element {
   return (
-    <Part title={title} none="None since the nodes started.">
+    <ListSection title={title} emptyText="None since the nodes started.">
       {totals.map(({ name, total }) => (
         <li key={name}>
           <span>{name}</span>
-          <span class="number">{countText(total)}</span>
+          <span class="number">{formatCount(total)}</span>
         </li>
       ))}
-    </Part>
+    </ListSection>
   )
 }
 
-interface PartProps {
+interface ListSectionProps {
   readonly title: string
   /** The message to show when the list is empty. */
-  readonly none: string
+  readonly emptyText: string
   /** The list items. Undefined until loaded. */
   readonly children: readonly ComponentChildren[] | undefined
 }
 
-function Part({ title, none, children }: PartProps): JSX.Element {
+function ListSection({ title, emptyText, children }: ListSectionProps): JSX.Element {
   return (
     <section>
       <h2>{title}</h2>
-      {children?.length === 0 && <p class="label">{none}</p>}
+      {children?.length === 0 && <p class="label">{emptyText}</p>}
       {children !== undefined && children.length > 0 && <ul class="rows">{children}</ul>}
     </section>
   )

@@ -1,10 +1,10 @@
 import type { JSX } from 'preact'
 import type { ServiceDocument } from '../../src/server/features/services/service-operations.ts'
-import { type Shown, useDocument } from '../app.ts'
+import { type DocumentState, useDocument } from '../app.ts'
 import { type Column, DataTable } from '../parts/data-table.tsx'
 import { MoreRows, useLastValue, useRowLimit } from '../parts/long-list.tsx'
-import { Empty, Failure, State } from '../parts/state.tsx'
-import { hrefOf } from '../router.ts'
+import { EmptyState, ErrorNotice, StatusIndicator } from '../parts/state.tsx'
+import { buildHref } from '../router.ts'
 import type { CommandEndpoint } from './client-commands.ts'
 
 export interface ServicesDocument {
@@ -13,19 +13,21 @@ export interface ServicesDocument {
 }
 
 /** The polling interval. It is long because each poll can make agents dial their targets. */
-const EVERY_MS = 10_000
+const POLL_INTERVAL_MS = 10_000
 
 /** Polls the first page of matching network services. `tenant: ''` means no tenant. */
-export function useServices(filter: Readonly<Record<string, string>>): Shown<ServicesDocument> {
+export function useServices(
+  filter: Readonly<Record<string, string>>,
+): DocumentState<ServicesDocument> {
   const query = new URLSearchParams({ ...filter, limit: String(useRowLimit()) })
-  return useLastValue(useDocument(`/services?${query}`, EVERY_MS))
+  return useLastValue(useDocument(`/services?${query}`, POLL_INTERVAL_MS))
 }
 
 /** Polls for the network service with this endpoint's id, if there is one. */
 export function useService({ id, tenantId: tenant }: Required<CommandEndpoint>) {
   const query = new URLSearchParams({ id, tenant })
-  const { value, failure } = useDocument<ServicesDocument>(`/services?${query}`, EVERY_MS)
-  return { service: value?.services[0], isKnown: (value ?? failure) !== undefined }
+  const { value, failure } = useDocument<ServicesDocument>(`/services?${query}`, POLL_INTERVAL_MS)
+  return { service: value?.services[0], isLoaded: (value ?? failure) !== undefined }
 }
 
 /** Lists all network services and whether their targets are reachable. */
@@ -35,36 +37,42 @@ export function ServicesPage(): JSX.Element {
     <>
       <header class="title">
         <h1>
-          <a class="parent" href={hrefOf(['endpoints'])}>
+          <a class="parent" href={buildHref(['endpoints'])}>
             Endpoints
           </a>{' '}
           / Network services
         </h1>
       </header>
-      <Failure failure={failure} />
+      <ErrorNotice failure={failure} />
       {value?.services.length === 0 && (
-        <Empty title="No network services.">
+        <EmptyState title="No network services.">
           <p>
             <code>piko admin service create</code> exposes one target in a network as an endpoint.
           </p>
-        </Empty>
+        </EmptyState>
       )}
-      {value !== undefined && value.services.length > 0 && <ServiceTable of={value} hasNetworks />}
+      {value !== undefined && value.services.length > 0 && (
+        <ServiceTable page={value} showsNetworks />
+      )}
     </>
   )
 }
 
-export function ServiceTable(props: { of: ServicesDocument; hasNetworks?: boolean }): JSX.Element {
-  const { services, next } = props.of
+export function ServiceTable(props: {
+  page: ServicesDocument
+  showsNetworks?: boolean
+}): JSX.Element {
+  const { services, next } = props.page
   const hasTenants = services.some(({ tenant_id: tenant }) => tenant !== '')
-  const places = props.hasNetworks === true ? [...(hasTenants ? [TENANT] : []), NETWORK] : []
+  const networkColumns =
+    props.showsNetworks === true ? [...(hasTenants ? [TENANT_COLUMN] : []), NETWORK_COLUMN] : []
   return (
     <div class="services">
       <DataTable
         caption="Network services"
-        columns={[NAME, ...places, ...COLUMNS]}
+        columns={[NAME_COLUMN, ...networkColumns, ...COLUMNS]}
         rows={services}
-        keyOf={({ id, tenant_id: tenant }) => JSON.stringify([tenant, id])}
+        getRowKey={({ id, tenant_id: tenant }) => JSON.stringify([tenant, id])}
       />
       {next !== undefined && <MoreRows count={services.length} total={Infinity} />}
     </div>
@@ -76,27 +84,27 @@ interface ServiceProps {
 }
 
 export function ServiceState({ service: { state, cause } }: ServiceProps): JSX.Element {
-  if (state !== 'online') return <State tone="bad">Offline</State>
-  if (cause === undefined) return <State tone="good">Online</State>
-  return <State tone="warning">Online, but a replica is failing</State>
+  if (state !== 'online') return <StatusIndicator tone="bad">Offline</StatusIndicator>
+  if (cause === undefined) return <StatusIndicator tone="good">Online</StatusIndicator>
+  return <StatusIndicator tone="warning">Online, but a replica is failing</StatusIndicator>
 }
 
 export function NetworkLink({ service: { via, tenant_id: tenant } }: ServiceProps): JSX.Element {
-  return <a href={hrefOf(['endpoints', via], { tenant })}>{via}</a>
+  return <a href={buildHref(['endpoints', via], { tenant })}>{via}</a>
 }
 
-const NAME: Column<ServiceDocument> = {
+const NAME_COLUMN: Column<ServiceDocument> = {
   title: 'Service',
   cell: ({ id, tenant_id: tenant }) => (
-    <a class="name" href={hrefOf(['endpoints', id], { tenant })}>
+    <a class="name" href={buildHref(['endpoints', id], { tenant })}>
       {id}
     </a>
   ),
 }
 
-const TENANT: Column<ServiceDocument> = { title: 'Tenant', cell: (row) => row.tenant_id }
+const TENANT_COLUMN: Column<ServiceDocument> = { title: 'Tenant', cell: (row) => row.tenant_id }
 
-const NETWORK: Column<ServiceDocument> = {
+const NETWORK_COLUMN: Column<ServiceDocument> = {
   title: 'Network',
   cell: (service) => <NetworkLink service={service} />,
 }

@@ -2,13 +2,13 @@ import { useSignal } from '@preact/signals'
 import type { ComponentChildren, JSX } from 'preact'
 import { describeFailure } from '../api/api-client.ts'
 import { useMayWrite } from '../app.ts'
-import { sentence } from './state.tsx'
+import { toSentence } from './state.tsx'
 
 export interface ActionProps {
   /** The button text: a verb such as `Drain`. */
   readonly label: string
   /** The confirmation prompt. If omitted, the action runs immediately. */
-  readonly question?: ComponentChildren
+  readonly confirmation?: ComponentChildren
   /** Performs the action and resolves with a status message. */
   readonly run: () => Promise<string>
 }
@@ -19,24 +19,24 @@ type Step = 'idle' | 'asking' | 'running'
  * A button for an admin action, with optional confirmation and a status message. Hidden from
  * read-only operators.
  */
-export function Action({ label, question, run }: ActionProps): JSX.Element | null {
+export function Action({ label, confirmation, run }: ActionProps): JSX.Element | null {
   const step = useSignal<Step>('idle')
   const outcome = useSignal<{ text: string; failed: boolean } | undefined>(undefined)
   if (!useMayWrite()) return null
-  const begin = async (): Promise<void> => {
+  const execute = async (): Promise<void> => {
     step.value = 'running'
     try {
       outcome.value = { text: await run(), failed: false }
     } catch (error) {
-      outcome.value = { text: sentence(describeFailure(error)), failed: true }
+      outcome.value = { text: toSentence(describeFailure(error)), failed: true }
     }
     step.value = 'idle'
   }
-  const press = (): void => {
+  const handleClick = (): void => {
     // Ignore the click instead of disabling the button, because a disabled button loses focus.
     if (step.value === 'running') return
     outcome.value = undefined
-    if (question === undefined) void begin()
+    if (confirmation === undefined) void execute()
     else step.value = 'asking'
   }
   if (step.value === 'asking') {
@@ -45,8 +45,8 @@ export function Action({ label, question, run }: ActionProps): JSX.Element | nul
         class="action asking"
         onKeyDown={({ key }) => key === 'Escape' && (step.value = 'idle')}
       >
-        <span class="question">{question}</span>
-        <button type="button" class="strong" ref={focus} onClick={() => void begin()}>
+        <span class="question">{confirmation}</span>
+        <button type="button" class="strong" ref={focus} onClick={() => void execute()}>
           {label}
         </button>
         <button type="button" onClick={() => (step.value = 'idle')}>
@@ -57,7 +57,7 @@ export function Action({ label, question, run }: ActionProps): JSX.Element | nul
   }
   return (
     <span class="action">
-      <button type="button" aria-disabled={step.value === 'running'} onClick={press}>
+      <button type="button" aria-disabled={step.value === 'running'} onClick={handleClick}>
         {label}
       </button>
       <span role="status" class={outcome.value?.failed === true ? 'outcome failed' : 'outcome'}>

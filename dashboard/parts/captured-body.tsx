@@ -19,14 +19,14 @@ export function CapturedBody({ title, body }: CapturedBodyProps): JSX.Element | 
       {text === undefined ? (
         <p class="label">Binary content. The HAR file includes it as base64.</p>
       ) : (
-        <pre tabIndex={0}>{indented(text)}</pre>
+        <pre tabIndex={0}>{prettyPrint(text)}</pre>
       )}
     </div>
   )
 }
 
 /** Pretty-prints JSON. Any other text is returned unchanged. */
-function indented(text: string): string {
+function prettyPrint(text: string): string {
   if (!/^\s*[[{]/.test(text)) return text
   try {
     return JSON.stringify(JSON.parse(text), undefined, 2)

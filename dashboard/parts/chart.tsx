@@ -26,46 +26,55 @@ const HEIGHT = 40
  * the values at that time.
  */
 export function Chart({ title, lines, times, format, summary }: ChartProps): JSX.Element {
-  const pointed = useSignal<number | undefined>(undefined)
-  const at = pointed.value
-  const top = axisTop(
+  const hovered = useSignal<number | undefined>(undefined)
+  const hoverIndex = hovered.value
+  const yMax = roundUpAxisMax(
     Math.max(0, ...lines.flatMap(({ values }) => values.map((value) => value ?? 0))),
   )
-  const point = ({ currentTarget, clientX }: TargetedPointerEvent<HTMLElement>): void => {
+  const handlePointerMove = ({
+    currentTarget,
+    clientX,
+  }: TargetedPointerEvent<HTMLElement>): void => {
     const { left, width } = currentTarget.getBoundingClientRect()
-    const share = Math.min(Math.max((clientX - left) / width, 0), 1)
-    pointed.value = Math.round(share * (times.length - 1))
+    const fraction = Math.min(Math.max((clientX - left) / width, 0), 1)
+    hovered.value = Math.round(fraction * (times.length - 1))
   }
-  const textAt = ({ values }: ChartLine, index: number): string => {
+  const formatValueAt = ({ values }: ChartLine, index: number): string => {
     const value = values[index]
     return value === undefined ? '–' : format(value)
   }
-  const last = times.length - 1
+  const lastIndex = times.length - 1
   return (
     <figure class="chart">
       <figcaption class="label">{title}</figcaption>
-      <p class="figure">{summary ?? lines.map((line) => textAt(line, last)).join(' / ')}</p>
+      <p class="figure">
+        {summary ?? lines.map((line) => formatValueAt(line, lastIndex)).join(' / ')}
+      </p>
       <div class="axes">
         <p class="label scale">
-          <span>{top > 0 && format(top)}</span>
+          <span>{yMax > 0 && format(yMax)}</span>
           <span>0</span>
         </p>
-        <div class="plot" onPointerMove={point} onPointerLeave={() => (pointed.value = undefined)}>
-          <Plot lines={lines} at={at} top={top} />
-          {at !== undefined && (
-            <p class={`label pointed ${2 * at > last ? 'left' : 'right'}`}>
-              <span>{clockText(times[at] ?? '')}</span>
+        <div
+          class="plot"
+          onPointerMove={handlePointerMove}
+          onPointerLeave={() => (hovered.value = undefined)}
+        >
+          <Plot lines={lines} hoverIndex={hoverIndex} yMax={yMax} />
+          {hoverIndex !== undefined && (
+            <p class={`label pointed ${2 * hoverIndex > lastIndex ? 'left' : 'right'}`}>
+              <span>{formatClockTime(times[hoverIndex] ?? '')}</span>
               {lines.map((line) => (
                 <span key={line.name} class={line.tone}>
-                  {line.name} {textAt(line, at)}
+                  {line.name} {formatValueAt(line, hoverIndex)}
                 </span>
               ))}
             </p>
           )}
         </div>
         <p class="label axis">
-          {[0, Math.round(last / 2), last].map((index) => (
-            <span key={index}>{clockText(times[index] ?? '').slice(0, 5)}</span>
+          {[0, Math.round(lastIndex / 2), lastIndex].map((index) => (
+            <span key={index}>{formatClockTime(times[index] ?? '').slice(0, 5)}</span>
           ))}
         </p>
       </div>
@@ -74,19 +83,19 @@ export function Chart({ title, lines, times, format, summary }: ChartProps): JSX
 }
 
 /** Rounds the peak up to 1, 2 or 5 times a power of ten. */
-function axisTop(peak: number): number {
+function roundUpAxisMax(peak: number): number {
   const unit = 10 ** Math.floor(Math.log10(peak))
   return unit * ([1, 2, 5].find((factor) => factor * unit >= peak) ?? 10)
 }
 
 interface PlotProps extends Pick<ChartProps, 'lines'> {
   /** The index of the data point under the pointer. */
-  readonly at: number | undefined
+  readonly hoverIndex: number | undefined
   /** The maximum of the y axis. */
-  readonly top: number
+  readonly yMax: number
 }
 
-function Plot({ lines, at, top }: PlotProps): JSX.Element {
+function Plot({ lines, hoverIndex, yMax }: PlotProps): JSX.Element {
   const width = Math.max(...lines.map(({ values }) => values.length), 2) - 1
   return (
     <svg viewBox={`0 0 ${width} ${HEIGHT}`} preserveAspectRatio="none" aria-hidden="true">
@@ -94,32 +103,32 @@ function Plot({ lines, at, top }: PlotProps): JSX.Element {
         class="base"
         d={[2, HEIGHT / 2 + 0.5, HEIGHT - 1].map((y) => `M0 ${y}H${width}`).join('')}
       />
-      {top > 0 &&
+      {yMax > 0 &&
         lines
           .toReversed()
           .map(({ name, values, tone = 'main' }) => (
-            <path key={name} class={tone} d={linePath(values, top)} />
+            <path key={name} class={tone} d={buildLinePath(values, yMax)} />
           ))}
-      {at !== undefined && <path class="pointer" d={`M${at} 0V${HEIGHT}`} />}
+      {hoverIndex !== undefined && <path class="pointer" d={`M${hoverIndex} 0V${HEIGHT}`} />}
     </svg>
   )
 }
 
 /** Builds the SVG path of a series, with gaps for missing values. An isolated value is a dash. */
-export function linePath(values: readonly (number | undefined)[], top: number): string {
+export function buildLinePath(values: readonly (number | undefined)[], yMax: number): string {
   let path = ''
-  let isOpen = false
+  let isInSegment = false
   for (const [index, value] of values.entries()) {
     if (value !== undefined) {
-      const y = (HEIGHT - 1 - (top === 0 ? 0 : value / top) * (HEIGHT - 3)).toFixed(1)
-      path += isOpen ? `L${index} ${y}` : `M${index} ${y}h.4`
+      const y = (HEIGHT - 1 - (yMax === 0 ? 0 : value / yMax) * (HEIGHT - 3)).toFixed(1)
+      path += isInSegment ? `L${index} ${y}` : `M${index} ${y}h.4`
     }
-    isOpen = value !== undefined
+    isInSegment = value !== undefined
   }
   return path
 }
 
 /** Formats a timestamp as `14:02:10` in the browser's time zone. */
-export function clockText(time: string): string {
+export function formatClockTime(time: string): string {
   return new Date(time).toLocaleTimeString('en-GB')
 }

@@ -2,22 +2,22 @@ import { useSignal } from '@preact/signals'
 import { useRef } from 'preact/hooks'
 import type { JSX } from 'preact'
 
-const NOTE_MS = 2_000
+const FEEDBACK_MS = 2_000
 
 /** A shell command with a copy button. If the clipboard is unavailable, it selects the text. */
 export function Command({ text }: { readonly text: string }): JSX.Element {
   const code = useRef<HTMLElement>(null)
-  const note = useSignal('')
+  const feedback = useSignal('')
   const copy = async (): Promise<void> => {
     try {
       // `navigator.clipboard` exists only in secure contexts (HTTPS or localhost).
       await navigator.clipboard.writeText(text)
-      note.value = 'Copied'
+      feedback.value = 'Copied'
     } catch {
       if (code.current !== null) getSelection()?.selectAllChildren(code.current)
-      note.value = 'Selected'
+      feedback.value = 'Selected'
     }
-    setTimeout(() => (note.value = ''), NOTE_MS)
+    setTimeout(() => (feedback.value = ''), FEEDBACK_MS)
   }
   return (
     <div class="command">
@@ -25,12 +25,12 @@ export function Command({ text }: { readonly text: string }): JSX.Element {
         {/* Keep the browser from wrapping inside a flag, after a hyphen. */}
         {text
           .split(/(\s+)/)
-          .map((part, at) =>
-            part.includes('-') ? <span key={`${at} ${part}`}>{part}</span> : part,
+          .map((part, index) =>
+            part.includes('-') ? <span key={`${index} ${part}`}>{part}</span> : part,
           )}
       </code>
       <button type="button" onClick={() => void copy()}>
-        {note.value === '' ? 'Copy' : note.value}
+        {feedback.value === '' ? 'Copy' : feedback.value}
       </button>
     </div>
   )

@@ -2,22 +2,22 @@ import { useSignal } from '@preact/signals'
 import type { ComponentChildren, JSX } from 'preact'
 import { useEffect, useId, useRef } from 'preact/hooks'
 import { describeFailure } from '../api/api-client.ts'
-import { sentence } from './state.tsx'
+import { toSentence } from './state.tsx'
 
 interface DialogProps {
   readonly title: string
-  readonly closed: () => void
+  readonly onClose: () => void
   /** Renders the content. Calling `close` closes the dialog and restores the previous focus. */
   readonly children: (close: () => void) => ComponentChildren
 }
 
 /** A modal dialog that is open for as long as it is mounted. */
-export function Dialog({ title, closed, children }: DialogProps): JSX.Element {
+export function Dialog({ title, onClose, children }: DialogProps): JSX.Element {
   const dialog = useRef<HTMLDialogElement>(null)
   const id = useId()
   useEffect(() => dialog.current?.showModal(), [])
   return (
-    <dialog ref={dialog} aria-labelledby={id} onClose={closed}>
+    <dialog ref={dialog} aria-labelledby={id} onClose={onClose}>
       <h2 id={id}>{title}</h2>
       {children(() => dialog.current?.close())}
     </dialog>
@@ -26,23 +26,23 @@ export function Dialog({ title, closed, children }: DialogProps): JSX.Element {
 
 interface FormProps {
   /** The text of the submit button. */
-  readonly verb: string
+  readonly submitLabel: string
   /** Submits the form. If it rejects, the form stays open and shows the error. */
-  readonly send: (form: FormData) => Promise<void>
-  readonly cancel: () => void
+  readonly onSubmit: (form: FormData) => Promise<void>
+  readonly onCancel: () => void
   readonly children: ComponentChildren
 }
 
-export function DialogForm({ verb, send, cancel, children }: FormProps): JSX.Element {
+export function DialogForm({ submitLabel, onSubmit, onCancel, children }: FormProps): JSX.Element {
   const isSending = useSignal(false)
   const failure = useSignal('')
   const submit = async (form: HTMLFormElement): Promise<void> => {
     if (isSending.value) return
     isSending.value = true
     try {
-      await send(new FormData(form))
+      await onSubmit(new FormData(form))
     } catch (error) {
-      failure.value = sentence(describeFailure(error))
+      failure.value = toSentence(describeFailure(error))
     }
     isSending.value = false
   }
@@ -60,11 +60,11 @@ export function DialogForm({ verb, send, cancel, children }: FormProps): JSX.Ele
         </p>
       )}
       <div class="actions">
-        <button type="button" onClick={cancel}>
+        <button type="button" onClick={onCancel}>
           Cancel
         </button>
         <button type="submit" class="strong" aria-disabled={isSending.value}>
-          {verb}
+          {submitLabel}
         </button>
       </div>
     </form>
@@ -88,7 +88,7 @@ export function Field({ title, hint, children }: FieldProps): JSX.Element {
 }
 
 /** Splits comma-separated input into trimmed, non-empty items. */
-export function itemsOf(text: string): string[] {
+export function splitCommaList(text: string): string[] {
   return text
     .split(',')
     .map((item) => item.trim())

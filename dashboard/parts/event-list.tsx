@@ -1,17 +1,17 @@
 import type { ComponentChildren, JSX } from 'preact'
 import type { EventDocument, EventType } from '../../src/server/events/event.ts'
 import { useDocument } from '../app.ts'
-import { hrefOf } from '../router.ts'
-import { State, type Tone } from './state.tsx'
+import { buildHref } from '../router.ts'
+import { StatusIndicator, type Tone } from './state.tsx'
 import { Age } from './time.tsx'
 
-interface Shown {
+interface EventDisplay {
   readonly tone: Tone
   /** The text after the event's subject, as in `n1 joined the cluster`. */
   readonly text: string
 }
 
-const EVENTS: Readonly<Partial<Record<EventType, Shown>>> = {
+const EVENTS: Readonly<Partial<Record<EventType, EventDisplay>>> = {
   'node.joined': { tone: 'good', text: 'joined the cluster' },
   'node.unreachable': { tone: 'bad', text: 'is unreachable' },
   'node.returned': { tone: 'good', text: 'is reachable again' },
@@ -37,13 +37,13 @@ const EVENTS: Readonly<Partial<Record<EventType, Shown>>> = {
   'token.revoked': { tone: 'idle', text: 'was revoked' },
 }
 
-const SHOWN_MAX = 8
+const EVENTS_MAX = 8
 
 /** Lists recent cluster events, newest first. Events for individual tunnels are omitted. */
 export function EventList(): JSX.Element {
   const types = Object.keys(EVENTS).join(',')
   const { value } = useDocument<{ events: readonly EventDocument[] }>(
-    `/events/recent?limit=${SHOWN_MAX}&types=${types}`,
+    `/events/recent?limit=${EVENTS_MAX}&types=${types}`,
     3_000,
   )
   const events = value?.events ?? []
@@ -52,12 +52,12 @@ export function EventList(): JSX.Element {
     <ul class="rows">
       {events.toReversed().map((event) => (
         <li key={event.id}>
-          <State tone={EVENTS[event.type]?.tone ?? 'idle'}>
+          <StatusIndicator tone={EVENTS[event.type]?.tone ?? 'idle'}>
             <Subject event={event} /> {EVENTS[event.type]?.text}
             {event.type.startsWith('problem.') && ` ${String(event.data['code'])}`}
-          </State>
+          </StatusIndicator>
           <span class="label number">
-            <Age of={event.timestamp} />
+            <Age since={event.timestamp} />
           </span>
         </li>
       ))}
@@ -68,5 +68,5 @@ export function EventList(): JSX.Element {
 function Subject({ event }: { readonly event: EventDocument }): ComponentChildren {
   const { type, subject, tenant_id: tenant } = event
   if (!/^(endpoint|port)\./.test(type)) return subject
-  return <a href={hrefOf(['endpoints', subject], { tenant })}>{subject}</a>
+  return <a href={buildHref(['endpoints', subject], { tenant })}>{subject}</a>
 }

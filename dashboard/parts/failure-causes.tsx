@@ -1,7 +1,7 @@
 import type { JSX } from 'preact'
 import type { ErrorCause } from '../../src/net/http/local-reply.ts'
-import { causesOf, type Outcomes } from './outcomes.ts'
-import { countText } from './quantities.ts'
+import { getFailureCounts, type Outcomes } from './outcomes.ts'
+import { formatCount } from './quantities.ts'
 
 /** A human-readable description of each error cause. */
 const CAUSES: Readonly<Record<ErrorCause | 'service_5xx', string>> = {
@@ -17,22 +17,22 @@ const CAUSES: Readonly<Record<ErrorCause | 'service_5xx', string>> = {
   client_timeout: 'The client sent the request too slowly',
 }
 
-export function causeText(cause: string): string {
+export function describeCause(cause: string): string {
   return CAUSES[cause as ErrorCause] ?? cause
 }
 
 /** Lists failure causes with their counts, most frequent first. */
-export function FailureCauses({ of }: { readonly of: Outcomes }): JSX.Element {
-  const found = Object.entries(causesOf(of)).filter(([, count]) => count > 0)
-  if (found.length === 0) return <p class="label">No requests failed in the last 15 minutes.</p>
+export function FailureCauses({ outcomes }: { readonly outcomes: Outcomes }): JSX.Element {
+  const causes = Object.entries(getFailureCounts(outcomes)).filter(([, count]) => count > 0)
+  if (causes.length === 0) return <p class="label">No requests failed in the last 15 minutes.</p>
   return (
     <ul class="rows">
-      {found
+      {causes
         .toSorted(([, a], [, b]) => b - a)
         .map(([cause, count]) => (
           <li key={cause}>
-            <span>{causeText(cause)}</span>
-            <span class="number">{countText(count)}</span>
+            <span>{describeCause(cause)}</span>
+            <span class="number">{formatCount(count)}</span>
           </li>
         ))}
     </ul>

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact'
 import { compareNaturally } from '../../src/std/natural-order.ts'
-import { hrefOf } from '../router.ts'
+import { buildHref } from '../router.ts'
 
 interface LabelsProps {
   /** Formatted labels, such as `region=eu`. */
@@ -9,7 +9,7 @@ interface LabelsProps {
   readonly page: string
 }
 
-export function labelTexts(labels: Readonly<Record<string, string>>): string[] {
+export function formatLabels(labels: Readonly<Record<string, string>>): string[] {
   return Object.entries(labels).map((label) => label.join('='))
 }
 
@@ -19,7 +19,7 @@ export function Labels({ labels, page }: LabelsProps): JSX.Element | null {
   return (
     <span class="labels">
       {labels.toSorted(compareNaturally).map((label) => (
-        <a key={label} href={hrefOf([page], { q: label })}>
+        <a key={label} href={buildHref([page], { q: label })}>
           {label}
         </a>
       ))}

@@ -1,35 +1,35 @@
 import type { JSX } from 'preact'
 import { useRef } from 'preact/hooks'
-import { type Shown, useApp, useDocument } from '../app.ts'
-import { countText } from './quantities.ts'
+import { type DocumentState, useApp, useDocument } from '../app.ts'
+import { formatCount } from './quantities.ts'
 
 /** The initial row count: a few screens. Kept small because layout dominates a list's load time. */
-const FIRST_ROWS = 40
+const INITIAL_ROWS = 40
 /** How many rows each click on "Show more" adds. The API returns at most 1,000. */
-const MORE_ROWS = 100
+const ROWS_INCREMENT = 100
 const ROWS_MAX = 1_000
 
 /** Returns the number of rows to show, from the `rows` query parameter. */
 export function useRowLimit(): number {
   const rows = Number.parseInt(useApp().router.route.value.query.get('rows') ?? '', 10)
-  return rows > 0 ? Math.min(rows, ROWS_MAX) : FIRST_ROWS
+  return rows > 0 ? Math.min(rows, ROWS_MAX) : INITIAL_ROWS
 }
 
 /** Polls the first rows of a list with server-side search. Empty parameters are omitted. */
 export function useLongList<Document>(
   path: string,
   search: Readonly<Record<string, string>>,
-): Shown<Document> {
+): DocumentState<Document> {
   const limit = String(useRowLimit())
-  const given = Object.entries({ ...search, limit }).filter(([, value]) => value !== '')
-  return useLastValue(useDocument<Document>(`${path}?${new URLSearchParams(given)}`, 3_000))
+  const params = Object.entries({ ...search, limit }).filter(([, value]) => value !== '')
+  return useLastValue(useDocument<Document>(`${path}?${new URLSearchParams(params)}`, 3_000))
 }
 
 /** Keeps returning the previous result while a new search is loading. */
-export function useLastValue<Document>(shown: Shown<Document>): Shown<Document> {
-  const last = useRef(shown.value)
-  last.current = shown.value ?? last.current
-  return { ...shown, value: last.current }
+export function useLastValue<Document>(state: DocumentState<Document>): DocumentState<Document> {
+  const last = useRef(state.value)
+  last.current = state.value ?? last.current
+  return { ...state, value: last.current }
 }
 
 /** The "Show more" button below a truncated list. */
@@ -39,11 +39,14 @@ export function MoreRows({ count, total }: { count: number; total: number }): JS
   return (
     <p class="more">
       {count < ROWS_MAX ? (
-        <button type="button" onClick={() => router.setQuery({ rows: String(count + MORE_ROWS) })}>
+        <button
+          type="button"
+          onClick={() => router.setQuery({ rows: String(count + ROWS_INCREMENT) })}
+        >
           Show more
         </button>
       ) : (
-        `Showing the first ${countText(ROWS_MAX)}. Use the search to find the rest.`
+        `Showing the first ${formatCount(ROWS_MAX)}. Use the search to find the rest.`
       )}
     </p>
   )

@@ -7,7 +7,7 @@ export interface Outcomes {
   readonly statuses?: Counts
 }
 
-export function serviceErrorsOf({ statuses }: Pick<Outcomes, 'statuses'>): number {
+export function countServiceErrors({ statuses }: Pick<Outcomes, 'statuses'>): number {
   return statuses?.['5xx'] ?? 0
 }
 
@@ -15,6 +15,6 @@ export function serviceErrorsOf({ statuses }: Pick<Outcomes, 'statuses'>): numbe
  * Returns failure counts by cause. Service 5xx responses are included, because clients see them as
  * failures too.
  */
-export function causesOf(outcomes: Outcomes): Counts {
-  return { ...outcomes.errors, service_5xx: serviceErrorsOf(outcomes) }
+export function getFailureCounts(outcomes: Outcomes): Counts {
+  return { ...outcomes.errors, service_5xx: countServiceErrors(outcomes) }
 }

@@ -1,51 +1,51 @@
 /** Formatters for numbers, sizes and durations. The output is short and of fairly stable width. */
 
-const WHOLE = new Intl.NumberFormat('en', { maximumFractionDigits: 0 })
+const INTEGER_FORMAT = new Intl.NumberFormat('en', { maximumFractionDigits: 0 })
 
-export function countText(count: number): string {
-  return WHOLE.format(count)
+export function formatCount(count: number): string {
+  return INTEGER_FORMAT.format(count)
 }
 
 /** Formats a count with its noun: `3 tunnels`, `1 tunnel`. Pass `plural` for irregular nouns. */
-export function countOf(count: number, one: string, many = `${one}s`): string {
-  return `${countText(count)} ${count === 1 ? one : many}`
+export function pluralize(count: number, singular: string, plural = `${singular}s`): string {
+  return `${formatCount(count)} ${count === 1 ? singular : plural}`
 }
 
 /** Formats a number with fewer decimals the larger it is: `0.25`, `3.4`, `120`. */
-export function numberText(value: number): string {
+export function formatNumber(value: number): string {
   if (value === 0) return '0'
   if (value < 0.995) return value.toFixed(2)
-  return value < 9.95 ? value.toFixed(1) : countText(value)
+  return value < 9.95 ? value.toFixed(1) : formatCount(value)
 }
 
 /** Formats a fraction as a percentage: `0.2 %`. A nonzero value is never rounded to zero. */
-export function shareText(share: number): string {
-  const percent = share * 100
+export function formatPercent(fraction: number): string {
+  const percent = fraction * 100
   if (percent > 0 && percent < 0.1) return '< 0.1 %'
-  return `${percent === 0 || percent >= 9.95 ? countText(percent) : percent.toFixed(1)} %`
+  return `${percent === 0 || percent >= 9.95 ? formatCount(percent) : percent.toFixed(1)} %`
 }
 
 const BYTE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'] as const
 
-export function bytesText(bytes: number): string {
+export function formatBytes(bytes: number): string {
   let value = bytes
   let unit = 0
   while (value >= 999.5 && unit < BYTE_UNITS.length - 1) {
     value /= 1024
     unit += 1
   }
-  const digits = unit > 0 && value < 9.95 ? value.toFixed(1) : countText(value)
+  const digits = unit > 0 && value < 9.95 ? value.toFixed(1) : formatCount(value)
   return `${digits} ${BYTE_UNITS[unit]}`
 }
 
 /** Formats a latency: `0.8 ms`, `42 ms`, `1.2 s`, `3 min`. */
-export function latencyText(ms: number): string {
-  if (ms < 999.5) return `${ms < 9.95 ? ms.toFixed(1) : countText(ms)} ms`
-  if (ms < 59_950) return `${ms < 9_950 ? (ms / 1_000).toFixed(1) : countText(ms / 1_000)} s`
-  return spanText(ms)
+export function formatLatency(ms: number): string {
+  if (ms < 999.5) return `${ms < 9.95 ? ms.toFixed(1) : formatCount(ms)} ms`
+  if (ms < 59_950) return `${ms < 9_950 ? (ms / 1_000).toFixed(1) : formatCount(ms / 1_000)} s`
+  return formatDuration(ms)
 }
 
-const SPANS = [
+const DURATION_UNITS = [
   ['d', 86_400_000],
   ['h', 3_600_000],
   ['min', 60_000],
@@ -56,11 +56,11 @@ const SPANS = [
  * Formats a duration in its largest unit. Below 10 of that unit, the next smaller unit is added:
  * `1 h 20 min`.
  */
-export function spanText(ms: number): string {
-  const index = SPANS.findIndex(([, size]) => ms >= size)
-  const [unit, size] = SPANS[index] ?? ['s', 1_000]
+export function formatDuration(ms: number): string {
+  const index = DURATION_UNITS.findIndex(([, size]) => ms >= size)
+  const [unit, size] = DURATION_UNITS[index] ?? ['s', 1_000]
   const whole = Math.floor(ms / size)
-  const next = SPANS[index + 1]
+  const next = DURATION_UNITS[index + 1]
   if (whole >= 10 || unit === 's' || next === undefined) return `${Math.max(whole, 0)} ${unit}`
   const rest = Math.floor((ms - whole * size) / next[1])
   return rest === 0 ? `${whole} ${unit}` : `${whole} ${unit} ${rest} ${next[0]}`

@@ -1,10 +1,10 @@
 import type { ComponentChildren, JSX } from 'preact'
-import { clockText } from './chart.tsx'
-import { bytesText, latencyText } from './quantities.ts'
+import { formatClockTime } from './chart.tsx'
+import { formatBytes, formatLatency } from './quantities.ts'
 
 interface RequestTableProps {
   /** Omits the Endpoint column, for lists in which all requests have the same endpoint. */
-  readonly isOfOneEndpoint?: boolean
+  readonly hidesEndpoint?: boolean
   /** Titles of additional columns, shown after the standard ones. */
   readonly moreColumns?: readonly string[]
   /** One RequestLine per request, newest first. */
@@ -13,14 +13,14 @@ interface RequestTableProps {
 
 /** A table with one row per request. */
 export function RequestTable(props: RequestTableProps): JSX.Element {
-  const { isOfOneEndpoint = false, moreColumns = [], children } = props
+  const { hidesEndpoint = false, moreColumns = [], children } = props
   return (
     <table class="requests">
       <caption class="hidden">Requests, newest first</caption>
       <thead>
         <tr>
           <th scope="col">Time</th>
-          {!isOfOneEndpoint && <th scope="col">Endpoint</th>}
+          {!hidesEndpoint && <th scope="col">Endpoint</th>}
           <th scope="col">Request</th>
           <th scope="col">Status</th>
           <th scope="col" class="number">
@@ -42,7 +42,7 @@ export function RequestTable(props: RequestTableProps): JSX.Element {
 }
 
 /** The request properties that both nodes and agents report. */
-interface ShownRequest {
+interface RequestSummary {
   readonly time: string
   readonly endpoint_id?: string | undefined
   readonly method: string
@@ -52,9 +52,9 @@ interface ShownRequest {
 }
 
 interface RequestLineProps {
-  readonly request: ShownRequest
+  readonly request: RequestSummary
   /** Must match the same prop of the enclosing RequestTable. */
-  readonly isOfOneEndpoint?: boolean
+  readonly hidesEndpoint?: boolean
   /** The request path, including the query string. */
   readonly target: string
   /** Shown below the request path. */
@@ -62,22 +62,22 @@ interface RequestLineProps {
   /** The cells for the table's `moreColumns`. */
   readonly moreCells?: readonly JSX.Element[]
   readonly isOpen: boolean
-  readonly toggle: () => void
+  readonly onToggle: () => void
   /** Shown below the row while it is expanded. */
   readonly children: ComponentChildren
 }
 
 export function RequestLine(props: RequestLineProps): JSX.Element {
-  const { request, target, notes, moreCells = [], isOpen, toggle, children } = props
-  const { isOfOneEndpoint = false } = props
+  const { request, target, notes, moreCells = [], isOpen, onToggle, children } = props
+  const { hidesEndpoint = false } = props
   const { status } = request
   return (
     <>
       <tr>
-        <td data-title="Time">{clockText(request.time)}</td>
-        {!isOfOneEndpoint && <td data-title="Endpoint">{request.endpoint_id}</td>}
+        <td data-title="Time">{formatClockTime(request.time)}</td>
+        {!hidesEndpoint && <td data-title="Endpoint">{request.endpoint_id}</td>}
         <td data-title="Request" class="path">
-          <button type="button" class="link" aria-expanded={isOpen} onClick={toggle}>
+          <button type="button" class="link" aria-expanded={isOpen} onClick={onToggle}>
             {request.method} {target}
           </button>
           {notes}
@@ -86,16 +86,16 @@ export function RequestLine(props: RequestLineProps): JSX.Element {
           {status}
         </td>
         <td data-title="Duration" class="number">
-          {latencyText(request.duration_ms)}
+          {formatLatency(request.duration_ms)}
         </td>
         <td data-title="Size" class="number">
-          {bytesText(request.response_bytes)}
+          {formatBytes(request.response_bytes)}
         </td>
         {moreCells}
       </tr>
       {isOpen && (
         <tr class="opened">
-          <td colSpan={(isOfOneEndpoint ? 5 : 6) + moreCells.length}>{children}</td>
+          <td colSpan={(hidesEndpoint ? 5 : 6) + moreCells.length}>{children}</td>
         </tr>
       )}
     </>

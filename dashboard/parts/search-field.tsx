@@ -1,17 +1,17 @@
 import { useEffect, useRef } from 'preact/hooks'
 import type { JSX } from 'preact'
 
-const PAUSE_MS = 200
+const DEBOUNCE_MS = 200
 
 export interface SearchFieldProps {
   readonly label: string
   readonly value: string
   /** Called with the debounced input. */
-  readonly search: (text: string) => void
+  readonly onSearch: (text: string) => void
 }
 
 /** A debounced search box. The `/` key focuses it. */
-export function SearchField({ label, value, search }: SearchFieldProps): JSX.Element {
+export function SearchField({ label, value, onSearch }: SearchFieldProps): JSX.Element {
   const timer = useRef<number | undefined>(undefined)
   const field = useRef<HTMLInputElement>(null)
   useEffect(() => {
@@ -30,7 +30,7 @@ export function SearchField({ label, value, search }: SearchFieldProps): JSX.Ele
       spellcheck={false}
       onInput={({ currentTarget }) => {
         clearTimeout(timer.current)
-        timer.current = window.setTimeout(() => search(currentTarget.value.trim()), PAUSE_MS)
+        timer.current = window.setTimeout(() => onSearch(currentTarget.value.trim()), DEBOUNCE_MS)
       }}
     />
   )

@@ -5,12 +5,12 @@ import type { ApiFailure } from '../api/api-client.ts'
 export type Tone = 'good' | 'warning' | 'bad' | 'idle'
 
 /** A status indicator: a coloured dot, always accompanied by text. */
-export function State({ tone, children }: { tone: Tone; children: ComponentChildren }) {
+export function StatusIndicator({ tone, children }: { tone: Tone; children: ComponentChildren }) {
   return <span class={`state ${tone}`}>{children}</span>
 }
 
 /** An empty state, with an optional hint on what to do next. */
-export function Empty({ title, children }: { title: string; children?: ComponentChildren }) {
+export function EmptyState({ title, children }: { title: string; children?: ComponentChildren }) {
   return (
     <div class="empty">
       <p>{title}</p>
@@ -20,11 +20,11 @@ export function Empty({ title, children }: { title: string; children?: Component
 }
 
 /** Shows the API error that explains why data is missing or stale. */
-export function Failure({ failure }: { failure: ApiFailure | undefined }): JSX.Element | null {
+export function ErrorNotice({ failure }: { failure: ApiFailure | undefined }): JSX.Element | null {
   if (failure === undefined) return null
   return (
     <p class="notice" role="status">
-      {sentence(failure.message)}
+      {toSentence(failure.message)}
     </p>
   )
 }
@@ -32,15 +32,15 @@ export function Failure({ failure }: { failure: ApiFailure | undefined }): JSX.E
 /** Warns that a cluster-wide response lacks the data of some nodes. */
 export function MissingNodes({ nodes }: { nodes: readonly { id: string; error: string }[] }) {
   if (nodes.length === 0) return null
-  const each = nodes.map(({ id, error }) => `${id} (${error})`).join(', ')
+  const nodeList = nodes.map(({ id, error }) => `${id} (${error})`).join(', ')
   return (
     <p class="notice" role="status">
-      Data is missing from {each}.
+      Data is missing from {nodeList}.
     </p>
   )
 }
 
 /** Capitalizes a message and adds a full stop, since API errors have neither. */
-export function sentence(text: string): string {
+export function toSentence(text: string): string {
   return `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.?!]$/.test(text) ? '' : '.'}`
 }

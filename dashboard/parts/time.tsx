@@ -1,24 +1,24 @@
 import type { JSX } from 'preact'
 import { useApp } from '../app.ts'
-import { spanText } from './quantities.ts'
+import { formatDuration } from './quantities.ts'
 
 /** Shows the time elapsed since a timestamp, with the exact time as a tooltip. */
-export function Age({ of }: { readonly of: string }): JSX.Element {
+export function Age({ since }: { readonly since: string }): JSX.Element {
   const { nowMs } = useApp()
   return (
-    <time dateTime={of} title={new Date(of).toLocaleString()}>
-      {spanText(nowMs.value - Date.parse(of))}
+    <time dateTime={since} title={new Date(since).toLocaleString()}>
+      {formatDuration(nowMs.value - Date.parse(since))}
     </time>
   )
 }
 
 /** Shows the time remaining until a timestamp, with the exact time as a tooltip. */
-export function Until({ time }: { readonly time: string }): JSX.Element {
+export function TimeUntil({ time }: { readonly time: string }): JSX.Element {
   const { nowMs } = useApp()
-  const leftMs = Date.parse(time) - nowMs.value
+  const remainingMs = Date.parse(time) - nowMs.value
   return (
     <time dateTime={time} title={new Date(time).toLocaleString()}>
-      {leftMs <= 0 ? 'now' : `in ${spanText(leftMs)}`}
+      {remainingMs <= 0 ? 'now' : `in ${formatDuration(remainingMs)}`}
     </time>
   )
 }

@@ -1,11 +1,11 @@
 import type { JSX } from 'preact'
 import type { TrafficDocument } from '../../src/server/features/traffic/traffic-operations.ts'
 import { Chart } from './chart.tsx'
-import { Figures } from './figures.tsx'
-import { type Outcomes, serviceErrorsOf } from './outcomes.ts'
-import { countOf, countText, latencyText, numberText, shareText } from './quantities.ts'
+import { Stats } from './stats.tsx'
+import { type Outcomes, countServiceErrors } from './outcomes.ts'
+import { pluralize, formatCount, formatLatency, formatNumber, formatPercent } from './quantities.ts'
 
-const POINT_S = 10
+const POINT_INTERVAL_S = 10
 
 /** The charts span at least two minutes. */
 const POINTS_MIN = 12
@@ -19,26 +19,31 @@ interface TrafficProps {
  * request.
  */
 export function TrafficCharts({ traffic }: TrafficProps): JSX.Element {
-  const first = traffic.points.findIndex(({ requests }) => requests > 0)
-  const from = first < 0 ? 0 : Math.min(Math.max(first - 1, 0), traffic.points.length - POINTS_MIN)
-  const points = traffic.points.slice(from)
+  const firstActiveIndex = traffic.points.findIndex(({ requests }) => requests > 0)
+  const startIndex =
+    firstActiveIndex < 0
+      ? 0
+      : Math.min(Math.max(firstActiveIndex - 1, 0), traffic.points.length - POINTS_MIN)
+  const points = traffic.points.slice(startIndex)
   const times = points.map(({ time }) => time)
   const errors = points.map((point) => point.errors)
-  const serviceErrors = points.map(serviceErrorsOf)
+  const serviceErrors = points.map(countServiceErrors)
   return (
     <>
       <div class="charts">
         <Chart
           title="Requests per second"
           times={times}
-          format={numberText}
-          lines={[{ name: 'requests', values: points.map(({ requests }) => requests / POINT_S) }]}
+          format={formatNumber}
+          lines={[
+            { name: 'requests', values: points.map(({ requests }) => requests / POINT_INTERVAL_S) },
+          ]}
         />
         <Chart
           title="Piko errors / service 5xx, last 15 min"
           times={times}
-          format={countText}
-          summary={`${countText(sumOf(errors))} / ${countText(sumOf(serviceErrors))}`}
+          format={formatCount}
+          summary={`${formatCount(sumValues(errors))} / ${formatCount(sumValues(serviceErrors))}`}
           lines={[
             { name: 'Piko errors', values: errors, tone: 'error' },
             { name: '5xx', values: serviceErrors, tone: 'warning' },
@@ -47,7 +52,7 @@ export function TrafficCharts({ traffic }: TrafficProps): JSX.Element {
         <Chart
           title="Latency, p50 / p99"
           times={times}
-          format={latencyText}
+          format={formatLatency}
           lines={[
             { name: 'p50', values: points.map(({ p50_ms: p50 }) => p50) },
             { name: 'p99', values: points.map(({ p99_ms: p99 }) => p99), tone: 'quiet' },
@@ -65,17 +70,17 @@ function StatusClasses({ errors, statuses = {} }: Outcomes): JSX.Element {
       (name) => [`Service ${name}`, statuses[name] ?? 0] as const,
     ),
     ['Upgraded connections', statuses['1xx'] ?? 0],
-    ['Piko errors', sumOf(Object.values(errors))],
+    ['Piko errors', sumValues(Object.values(errors))],
   ] as const
-  const total = sumOf(counts.map(([, count]) => count))
+  const total = sumValues(counts.map(([, count]) => count))
   const figures = counts.map(([name, count]) => ({
     name,
-    value: shareText(total === 0 ? 0 : count / total),
-    title: `${countOf(count, 'request')} in the last 15 min`,
+    value: formatPercent(total === 0 ? 0 : count / total),
+    title: `${pluralize(count, 'request')} in the last 15 min`,
   }))
-  return <Figures figures={figures} />
+  return <Stats stats={figures} />
 }
 
-export function sumOf(values: readonly number[]): number {
+export function sumValues(values: readonly number[]): number {
   return values.reduce((sum, value) => sum + value, 0)
 }

@@ -78,7 +78,7 @@ spec:
   strategy:
     type: RollingUpdate
     rollingUpdate:
-      # A new agent has its tunnels before an old one goes.
+      # Wait until a new agent has its tunnels before terminating an old one.
       maxUnavailable: 0
       maxSurge: 1
   selector:
@@ -94,7 +94,7 @@ spec:
         app.kubernetes.io/version: "0.5.0"
         app.kubernetes.io/managed-by: Helm
       annotations:
-        # Settings that do not reload take effect with new pods.
+        # Roll the pods when the config changes, since not all settings can be reloaded.
         checksum/config: 385244a1938b6535c3aa5eeb5c9244a51cd2b37e8b99c85b60e0244a7d29bd7a
     spec:
       serviceAccountName: piko-agent

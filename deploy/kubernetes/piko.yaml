@@ -122,12 +122,13 @@ data:
       bind_addr: :8001
       rebalance:
         threshold: 0.2
-  # A lone node would wait for its own old address, which DNS still gives after the pod is replaced.
-  # Pods read this as a variable when they start, so a change of replicaCount replaces none of them.
+  # False for a single node, which would otherwise wait for its own old IP: DNS still returns it
+  # after the pod is replaced. Pods read this as an environment variable at startup, so changing
+  # replicaCount does not restart them.
   wait-for-silent: "true"
 ---
 # Source: piko/templates/services.yaml
-# How the nodes find each other, before they are ready.
+# Headless Service for peer discovery. It includes nodes that are not ready yet.
 apiVersion: v1
 kind: Service
 metadata:
@@ -157,7 +158,7 @@ spec:
       protocol: UDP
 ---
 # Source: piko/templates/services.yaml
-# For clients.
+# The proxy Service, for clients.
 apiVersion: v1
 kind: Service
 metadata:
@@ -182,7 +183,7 @@ spec:
       appProtocol: http
 ---
 # Source: piko/templates/services.yaml
-# For agents: WebSockets that stay open.
+# The upstream Service, for agents. It carries long-lived WebSockets.
 apiVersion: v1
 kind: Service
 metadata:
@@ -207,7 +208,7 @@ spec:
       appProtocol: kubernetes.io/ws
 ---
 # Source: piko/templates/services.yaml
-# For operators.
+# The admin Service, for operators.
 apiVersion: v1
 kind: Service
 metadata:
@@ -263,7 +264,7 @@ spec:
         app.kubernetes.io/version: "0.5.0"
         app.kubernetes.io/managed-by: Helm
       annotations:
-        # Settings that do not reload take effect with new pods.
+        # Roll the pods when the config changes, since not all settings can be reloaded.
         checksum/config: 61471e93533c4bf06aae8a0847db49094ae3f6dcedb5f35828513c510c10c810
     spec:
       serviceAccountName: piko
@@ -293,7 +294,7 @@ spec:
             - server
             - --config.path=/etc/piko/config/server.yaml
             - --cluster.node-id-prefix=$(POD_NAME)-
-            # The brackets suit both families of addresses.
+            # The brackets work for both IPv4 and IPv6.
             - --cluster.gossip.advertise-addr=[$(POD_IP)]:8003
           env:
             - name: POD_NAME
@@ -309,7 +310,7 @@ spec:
                 configMapKeyRef:
                   name: piko
                   key: wait-for-silent
-                  # After a rollback, the ConfigMap of an older chart lacks the key.
+                  # After a rollback, an older chart's ConfigMap may not have this key.
                   optional: true
           ports:
             - name: proxy

@@ -9,7 +9,7 @@ import { forward } from '../../src/sdk/index.ts'
 import { listen } from '../../src/net/socket/listen.ts'
 import { DemoTraffic } from './demo-traffic.ts'
 import type { DemoOptions } from './options.ts'
-import { briefly, type LogLine } from '../../src/cli/test-cluster/log-line.ts'
+import { summarizeLogLine, type LogLine } from '../../src/cli/test-cluster/log-line.ts'
 import { PikoProcess } from '../../src/cli/test-cluster/piko-process.ts'
 import { PIKO } from './piko-program.ts'
 import { createSampleService } from './sample-service.ts'
@@ -130,7 +130,7 @@ export class Demo {
     // The cluster prints its addresses when every node knows all others.
     const printed = PORTS.map(async (name) => {
       const address = new RegExp(`^  ${name} +http://.*:(\\d+)$`)
-      const line = await cluster.line((candidate) => address.test(candidate.text))
+      const line = await cluster.waitForLine((candidate) => address.test(candidate.text))
       return [name, Number(address.exec(line.text)?.[1])] as const
     })
     return Object.fromEntries(await Promise.all(printed)) as Omit<DemoPorts, 'service'>
@@ -144,7 +144,7 @@ export class Demo {
       String(service),
       `--connect.url=http://${HOST}:${upstream}`,
     ])
-    await agent.logged('connected')
+    await agent.waitForMessage('connected')
   }
 
   /**
@@ -174,7 +174,7 @@ export class Demo {
       if (this.traffic !== undefined && isRequest(line)) return
       // The lines of the cluster begin with the name of their node.
       const label = name === 'cluster' ? '' : `${name} | `
-      if (!this.muted && line.text !== '') this.print(label + briefly(line))
+      if (!this.muted && line.text !== '') this.print(label + summarizeLogLine(line))
     })
     return started
   }

@@ -1,7 +1,7 @@
 import { API_PREFIX } from '../../src/server/admin/api/api-routes.ts'
 import type { Scope, DescribedOperation } from '../../src/server/admin/api/operation.ts'
 import { OPERATIONS } from '../../src/server/node/features.ts'
-import type { JsonSchema, Members } from '../../src/server/admin/api/schema.ts'
+import type { JsonSchema, PropertySchemas } from '../../src/server/admin/api/schema.ts'
 
 const SCOPES: Readonly<Record<Scope, string>> = {
   read: 'read',
@@ -10,15 +10,15 @@ const SCOPES: Readonly<Record<Scope, string>> = {
 }
 
 /** Renders the API reference: every operation with its parameters, and every body schema. */
-export function apiReference(): string {
+export function renderApiReference(): string {
   const documents = new Map<string, JsonSchema>()
   for (const { response, body } of OPERATIONS) {
-    for (const schema of [body?.json ?? {}, response.json]) collect(schema, documents)
+    for (const schema of [body?.json ?? {}, response.json]) collectSchemas(schema, documents)
   }
   return [
     '# API',
     '',
-    ...tableOf(
+    ...renderTable(
       ['request', 'description', 'scope'],
       OPERATIONS.map(({ id, method, path, summary, scope }) => [
         `[${method} ${path}](#${id.toLowerCase()})`,
@@ -27,12 +27,12 @@ export function apiReference(): string {
       ]),
     ),
     '',
-    ...OPERATIONS.flatMap(operationPart),
-    ...[...documents].sort(([a], [b]) => (a < b ? -1 : 1)).flatMap(documentPart),
+    ...OPERATIONS.flatMap(renderOperation),
+    ...[...documents].sort(([a], [b]) => (a < b ? -1 : 1)).flatMap(renderSchema),
   ].join('\n')
 }
 
-function operationPart(operation: DescribedOperation): string[] {
+function renderOperation(operation: DescribedOperation): string[] {
   const { id, method, path, summary, description, params, query, body, response } = operation
   return [
     `## ${id}`,
@@ -41,73 +41,75 @@ function operationPart(operation: DescribedOperation): string[] {
     '',
     [summary, description].filter((text) => text !== undefined).join(' '),
     '',
-    ...parametersPart({ ...params, ...query }),
-    ...(body === undefined ? [] : [`Body: ${typeText(body.json)}.`, '']),
-    `${operation.isStream ? 'Data of each event' : 'Response'}: ${typeText(response.json)}.`,
+    ...renderParameters({ ...params, ...query }),
+    ...(body === undefined ? [] : [`Body: ${formatType(body.json)}.`, '']),
+    `${operation.isStream ? 'Data of each event' : 'Response'}: ${formatType(response.json)}.`,
     '',
   ]
 }
 
-function parametersPart(members: Members): string[] {
-  const rows = Object.entries(members).map(([name, { json }]) => [
+function renderParameters(parameters: PropertySchemas): string[] {
+  const rows = Object.entries(parameters).map(([name, { json }]) => [
     `\`${name}\``,
-    typeText(json),
-    withDefault(json),
+    formatType(json),
+    describeWithDefault(json),
   ])
-  return rows.length === 0 ? [] : [...tableOf(['parameter', 'type', 'description'], rows), '']
+  return rows.length === 0 ? [] : [...renderTable(['parameter', 'type', 'description'], rows), '']
 }
 
-function withDefault({ description = '', default: initial }: JsonSchema): string {
-  return initial === undefined ? description : `${description} Default: \`${String(initial)}\`.`
+function describeWithDefault({ description = '', default: defaultValue }: JsonSchema): string {
+  return defaultValue === undefined
+    ? description
+    : `${description} Default: \`${String(defaultValue)}\`.`
 }
 
-function documentPart([title, schema]: readonly [string, JsonSchema]): string[] {
-  const rows = [...membersOf(schema, '')]
+function renderSchema([title, schema]: readonly [string, JsonSchema]): string[] {
+  const rows = [...listPropertyRows(schema, '')]
   return [
     `## ${title}`,
     '',
     schema.description ?? '',
     '',
-    ...tableOf(['property', 'type', 'description'], rows),
+    ...renderTable(['property', 'type', 'description'], rows),
     '',
   ]
 }
 
 /** Yields a table row per property. Untitled nested objects are flattened into dotted paths. */
-function* membersOf(schema: JsonSchema, prefix: string): Generator<string[]> {
+function* listPropertyRows(schema: JsonSchema, prefix: string): Generator<string[]> {
   const { properties = {}, required = [] } = schema
-  for (const [name, member] of Object.entries(properties)) {
-    const mark = required.includes(name) ? '' : '; optional'
-    yield [`\`${prefix}${name}\``, typeText(member) + mark, member.description ?? '']
-    if (member.title === undefined) yield* membersOf(member, `${prefix}${name}.`)
-    const { items } = member
+  for (const [name, property] of Object.entries(properties)) {
+    const suffix = required.includes(name) ? '' : '; optional'
+    yield [`\`${prefix}${name}\``, formatType(property) + suffix, property.description ?? '']
+    if (property.title === undefined) yield* listPropertyRows(property, `${prefix}${name}.`)
+    const { items } = property
     if (items !== undefined && items.title === undefined) {
-      yield* membersOf(items, `${prefix}${name}[].`)
+      yield* listPropertyRows(items, `${prefix}${name}[].`)
     }
   }
 }
 
 /** Recursively adds every titled schema in `schema` to `documents`. */
-function collect(schema: JsonSchema, documents: Map<string, JsonSchema>): void {
+function collectSchemas(schema: JsonSchema, documents: Map<string, JsonSchema>): void {
   const { title, properties = {}, items, additionalProperties } = schema
   if (title !== undefined) documents.set(title, schema)
-  for (const member of Object.values(properties)) collect(member, documents)
-  if (items !== undefined) collect(items, documents)
-  if (typeof additionalProperties === 'object') collect(additionalProperties, documents)
+  for (const property of Object.values(properties)) collectSchemas(property, documents)
+  if (items !== undefined) collectSchemas(items, documents)
+  if (typeof additionalProperties === 'object') collectSchemas(additionalProperties, documents)
 }
 
-function typeText(schema: JsonSchema): string {
-  const { title, type = 'any', enum: words, format, items, additionalProperties } = schema
+function formatType(schema: JsonSchema): string {
+  const { title, type = 'any', enum: enumValues, format, items, additionalProperties } = schema
   if (title !== undefined) return `[${title}](#${title.toLowerCase()})`
-  if (words !== undefined) return words.map((word) => `\`${word}\``).join(', ')
+  if (enumValues !== undefined) return enumValues.map((word) => `\`${word}\``).join(', ')
   if (format === 'date-time') return 'time'
-  if (items !== undefined) return `array of ${typeText(items)}`
-  if (typeof additionalProperties === 'object') return `map of ${typeText(additionalProperties)}`
+  if (items !== undefined) return `array of ${formatType(items)}`
+  if (typeof additionalProperties === 'object') return `map of ${formatType(additionalProperties)}`
   return type
 }
 
-function tableOf(headings: readonly string[], rows: readonly (readonly string[])[]): string[] {
-  const line = (cells: readonly string[]) =>
+function renderTable(headings: readonly string[], rows: readonly (readonly string[])[]): string[] {
+  const renderRow = (cells: readonly string[]) =>
     `| ${cells.map((cell) => cell.replaceAll('|', String.raw`\|`)).join(' | ')} |`
-  return [line(headings), line(headings.map(() => '---')), ...rows.map(line)]
+  return [renderRow(headings), renderRow(headings.map(() => '---')), ...rows.map(renderRow)]
 }

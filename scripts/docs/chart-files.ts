@@ -5,7 +5,7 @@ import { agentConfig } from '../../src/agent/settings.ts'
 import { jsonSchema } from '../../src/config/describe/json-schema.ts'
 import type { Section } from '../../src/config/schema/section.ts'
 import { serverConfig } from '../../src/server/settings.ts'
-import { withFileForms } from './file-forms.ts'
+import { widenSchema } from './widen-schema.ts'
 
 /** One of Piko's Helm charts, with the settings schema for its `config` value. */
 interface Chart {
@@ -14,7 +14,7 @@ interface Chart {
   readonly reference: string
 }
 
-const FOLDER = 'deploy/helm'
+const CHARTS_DIR = 'deploy/helm'
 
 export const CHARTS: readonly Chart[] = [
   { name: 'piko', config: serverConfig, reference: 'server.md' },
@@ -24,74 +24,80 @@ export const CHARTS: readonly Chart[] = [
 type Json = Readonly<Record<string, unknown>>
 
 /** Matches values whose keys are defined by Kubernetes, for which the schema allows any key. */
-const OPEN = /(resources|Probe|annotations|Annotations|labels|Labels|nodeSelector|affinity)$/
+const FREE_FORM_VALUES =
+  /(resources|Probe|annotations|Annotations|labels|Labels|nodeSelector|affinity)$/
 
-const CHOICES: Readonly<Record<string, readonly string[]>> = {
+const ENUMS: Readonly<Record<string, readonly string[]>> = {
   pullPolicy: ['Always', 'IfNotPresent', 'Never'],
   externalTrafficPolicy: ['', 'Cluster', 'Local'],
   type: ['ClusterIP', 'NodePort', 'LoadBalancer'],
 }
 
 /** Generates each chart's values.schema.json and README, keyed by path. */
-export function chartFiles(): ReadonlyMap<string, string> {
+export function generateChartFiles(): ReadonlyMap<string, string> {
   return new Map(
     CHARTS.flatMap((chart) => {
-      const folder = join(FOLDER, chart.name)
-      const values = readFileSync(join(folder, 'values.yaml'), 'utf8')
+      const directory = join(CHARTS_DIR, chart.name)
+      const values = readFileSync(join(directory, 'values.yaml'), 'utf8')
       return [
-        [join(folder, 'values.schema.json'), valuesSchema(chart, parse(values) as Json)],
-        [join(folder, 'README.md'), readme(chart, values)],
+        [join(directory, 'values.schema.json'), buildValuesSchema(chart, parse(values) as Json)],
+        [join(directory, 'README.md'), renderReadme(chart, values)],
       ] as const
     }),
   )
 }
 
 /** Builds a strict values schema, so that a misspelt value fails when the chart is rendered. */
-function valuesSchema({ config }: Chart, values: Json): string {
+function buildValuesSchema({ config }: Chart, values: Json): string {
   const { $schema: _, ...settings } = jsonSchema(config, '')
   // The chart itself provides some of the required settings.
   delete (settings as { required?: unknown }).required
-  const schema = schemaOf('', values) as { properties: Record<string, unknown> }
+  const schema = inferSchema('', values) as { properties: Record<string, unknown> }
   const properties = {
     ...schema.properties,
-    config: withFileForms(settings),
+    config: widenSchema(settings),
     global: { type: 'object' },
   }
   const $schema = 'http://json-schema.org/draft-07/schema#'
   return `${JSON.stringify({ $schema, ...schema, properties }, null, 2)}\n`
 }
 
-function schemaOf(name: string, value: unknown): Json {
+function inferSchema(name: string, value: unknown): Json {
   if (value === null) return { type: ['integer', 'null'], minimum: 1 }
   if (name === 'maxUnavailable') return { type: ['integer', 'string'], minimum: 0, pattern: '%$' }
   if (Array.isArray(value)) return { type: 'array' }
-  if (typeof value === 'object') return objectSchema(name, value as Json)
+  if (typeof value === 'object') return inferObjectSchema(name, value as Json)
   if (typeof value === 'number') return { type: 'integer', minimum: 0 }
   if (typeof value === 'boolean') return { type: 'boolean' }
-  const choices = CHOICES[name]
-  return choices === undefined ? { type: 'string' } : { type: 'string', enum: choices }
+  const enumValues = ENUMS[name]
+  return enumValues === undefined ? { type: 'string' } : { type: 'string', enum: enumValues }
 }
 
-function objectSchema(name: string, value: Json): Json {
+function inferObjectSchema(name: string, value: Json): Json {
   const entries = Object.entries(value)
-  if (OPEN.test(name) || (name !== '' && entries.length === 0)) return { type: 'object' }
-  const properties = Object.fromEntries(entries.map(([key, of]) => [key, schemaOf(key, of)]))
+  if (FREE_FORM_VALUES.test(name) || (name !== '' && entries.length === 0))
+    return { type: 'object' }
+  const properties = Object.fromEntries(
+    entries.map(([key, child]) => [key, inferSchema(key, child)]),
+  )
   return { type: 'object', additionalProperties: false, properties }
 }
 
 /** Renders a chart's README: a table of all values, built from the `# --` comments. */
-function readme({ name, reference }: Chart, values: string): string {
-  const about = /^description: (.*)$/m.exec(readFileSync(join(FOLDER, name, 'Chart.yaml'), 'utf8'))
-  const rows = valueRows(values).map(
+function renderReadme({ name, reference }: Chart, values: string): string {
+  const description = /^description: (.*)$/m.exec(
+    readFileSync(join(CHARTS_DIR, name, 'Chart.yaml'), 'utf8'),
+  )
+  const rows = parseValueRows(values).map(
     ({ path, text, value }) => `| \`${path}\` | \`${value}\` | ${text} |`,
   )
   return [
     `# ${name}`,
     '',
-    about?.[1] ?? '',
+    description?.[1] ?? '',
     '',
     'For usage, see [Kubernetes](../../../docs/manage/kubernetes.md). For the settings under ' +
-      '\`config\`, see the',
+      '`config`, see the',
     `[reference](../../../docs/reference/${reference}).`,
     '',
     '| value | default | description |',
@@ -107,7 +113,7 @@ interface ValueRow {
   readonly value: string
 }
 
-function valueRows(values: string): ValueRow[] {
+function parseValueRows(values: string): ValueRow[] {
   const root = parse(values) as Json
   const rows: ValueRow[] = []
   const path: string[] = []
@@ -120,7 +126,7 @@ function valueRows(values: string): ValueRow[] {
       const [, indent = '', name = ''] = key
       path.splice(indent.length / 2, path.length, name)
       if (text === undefined) continue
-      const value = path.reduce<unknown>((at, part) => (at as Json)[part], root)
+      const value = path.reduce<unknown>((parent, part) => (parent as Json)[part], root)
       rows.push({ path: path.join('.'), text, value: JSON.stringify(value) })
       text = undefined
     }

@@ -3,7 +3,7 @@ import { agents } from '../../deploy/monitoring/dashboards/agents.ts'
 import { nodes } from '../../deploy/monitoring/dashboards/nodes.ts'
 import { overview } from '../../deploy/monitoring/dashboards/overview.ts'
 
-const FOLDER = 'deploy/monitoring'
+const MONITORING_DIR = 'deploy/monitoring'
 
 export const DASHBOARDS = { overview, nodes, agents } as const
 
@@ -14,20 +14,26 @@ const CHARTS = {
 } as const
 
 export const ALERT_FILES: readonly string[] = Object.keys(CHARTS).map(
-  (chart) => `${FOLDER}/alerts/${chart}.yaml`,
+  (chart) => `${MONITORING_DIR}/alerts/${chart}.yaml`,
 )
 
 /** Generates the dashboard JSON files and the charts' copies of dashboards and alerts, by path. */
-export function monitoringFiles(): ReadonlyMap<string, string> {
+export function generateMonitoringFiles(): ReadonlyMap<string, string> {
   const files = new Map<string, string>()
   for (const [name, dashboard] of Object.entries(DASHBOARDS)) {
-    files.set(`${FOLDER}/dashboards/${name}.json`, `${JSON.stringify(dashboard, undefined, 2)}\n`)
+    files.set(
+      `${MONITORING_DIR}/dashboards/${name}.json`,
+      `${JSON.stringify(dashboard, undefined, 2)}\n`,
+    )
   }
   for (const [chart, names] of Object.entries(CHARTS)) {
-    const copies = `deploy/helm/${chart}/files`
-    files.set(`${copies}/alerts.yaml`, readFileSync(`${FOLDER}/alerts/${chart}.yaml`, 'utf8'))
+    const chartFilesDir = `deploy/helm/${chart}/files`
+    files.set(
+      `${chartFilesDir}/alerts.yaml`,
+      readFileSync(`${MONITORING_DIR}/alerts/${chart}.yaml`, 'utf8'),
+    )
     for (const name of names) {
-      files.set(`${copies}/piko-${name}.json`, `${JSON.stringify(DASHBOARDS[name])}\n`)
+      files.set(`${chartFilesDir}/piko-${name}.json`, `${JSON.stringify(DASHBOARDS[name])}\n`)
     }
   }
   return files

@@ -15,7 +15,7 @@ import { startSampleFleet } from './sample-fleet.ts'
 /** How long to generate traffic first, so that the charts have data. */
 const TRAFFIC_MS = 240_000
 
-const SIZE = { width: 1_280, height: 800 }
+const VIEWPORT = { width: 1_280, height: 800 }
 
 const PAGES = {
   overview: '',
@@ -25,7 +25,7 @@ const PAGES = {
 } as const
 
 /** Pins the font to Inter. Chromium otherwise uses the system font, which varies by machine. */
-const FONTS = `<?xml version="1.0"?><!DOCTYPE fontconfig SYSTEM "fonts.dtd"><fontconfig>
+const FONT_CONFIG = `<?xml version="1.0"?><!DOCTYPE fontconfig SYSTEM "fonts.dtd"><fontconfig>
 <include>/etc/fonts/fonts.conf</include>
 ${['system-ui', 'sans', 'sans-serif']
   .map(
@@ -37,39 +37,39 @@ ${['system-ui', 'sans', 'sans-serif']
 
 async function main(): Promise<void> {
   const options = { endpointId: 'my-demo', nodes: 3 }
-  const anyPorts = { proxyPort: 0, upstreamPort: 0, adminPort: 0, servicePort: 0 }
-  const demo = new Demo({ ...options, ...anyPorts }, () => {})
-  const folder = mkdtempSync(join(tmpdir(), 'piko-pictures-'))
+  const ephemeralPorts = { proxyPort: 0, upstreamPort: 0, adminPort: 0, servicePort: 0 }
+  const demo = new Demo({ ...options, ...ephemeralPorts }, () => {})
+  const directory = mkdtempSync(join(tmpdir(), 'piko-pictures-'))
   try {
     const ports = await demo.start()
     demo.startTraffic(ports)
-    const { adminPort } = await startSampleFleet(folder)
+    const { adminPort } = await startSampleFleet(directory)
     await setTimeout(TRAFFIC_MS)
-    const fonts = join(folder, 'fonts.conf')
-    writeFileSync(fonts, FONTS)
+    const fonts = join(directory, 'fonts.conf')
+    writeFileSync(fonts, FONT_CONFIG)
     const browser = await chromium.launch({
       executablePath: '/usr/bin/chromium',
       args: ['--no-sandbox', '--disable-gpu', '--disable-background-networking'],
       env: { ...process.env, FONTCONFIG_FILE: fonts },
     })
     for (const colorScheme of ['light', 'dark'] as const) {
-      await takePictures(browser, ports.admin, PAGES, colorScheme)
-      await takePictures(browser, adminPort, { agents: 'agents' }, colorScheme)
+      await takeScreenshots(browser, ports.admin, PAGES, colorScheme)
+      await takeScreenshots(browser, adminPort, { agents: 'agents' }, colorScheme)
     }
     await browser.close()
   } finally {
     await demo.stop()
-    rmSync(folder, { recursive: true, force: true })
+    rmSync(directory, { recursive: true, force: true })
   }
 }
 
-async function takePictures(
+async function takeScreenshots(
   browser: Browser,
   port: number,
   pages: Readonly<Record<string, string>>,
   colorScheme: 'light' | 'dark',
 ): Promise<void> {
-  const context = await browser.newContext({ viewport: SIZE, colorScheme })
+  const context = await browser.newContext({ viewport: VIEWPORT, colorScheme })
   const page = await context.newPage()
   for (const [name, path] of Object.entries(pages)) {
     await page.goto(`http://localhost:${port}/ui/#/${path}`)

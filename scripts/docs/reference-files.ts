@@ -5,20 +5,20 @@ import {
   agentTcpConfig,
 } from '../../src/agent/settings.ts'
 import { jsonSchema } from '../../src/config/describe/json-schema.ts'
-import { referencePage } from './reference-page.ts'
+import { renderReferencePage } from './reference-page.ts'
 import type { Section } from '../../src/config/schema/section.ts'
 import { forwardConfig, forwardTcpConfig } from '../../src/forward/settings.ts'
 import { serverConfig } from '../../src/server/settings.ts'
-import { openApiDocument } from '../../src/server/admin/api/open-api.ts'
+import { buildOpenApiDocument } from '../../src/server/admin/api/open-api.ts'
 import { OPERATIONS } from '../../src/server/node/features.ts'
-import { OF_CODE_MAX, PROBLEM_CODES } from '../../src/server/problems/problem-list.ts'
-import { apiReference } from './api-reference.ts'
-import { sdkReference } from './sdk-reference.ts'
+import { FAULTS_PER_CODE_MAX, PROBLEM_CODES } from '../../src/server/problems/problem-list.ts'
+import { renderApiReference } from './api-reference.ts'
+import { renderSdkReference } from './sdk-reference.ts'
 
 interface Page {
   readonly name: string
   readonly title: string
-  readonly about: string
+  readonly intro: string
   readonly root: Section
   /** Whether the command reads a config file, and so gets a JSON Schema for editors. */
   readonly hasSchema: boolean
@@ -28,88 +28,88 @@ const PAGES: readonly Page[] = [
   {
     name: 'server',
     title: 'piko server',
-    about:
+    intro:
       'All node settings. Set them as flags or in the file given by `--config.path`. Editors ' +
-        'can validate the file against [server.schema.json](server.schema.json). A setting ' +
-        'marked "Reloads" takes effect without a restart when the file changes. One marked ' +
-        '"Reloads with workers" does so only on a node with [multiple ' +
-        'workers](workers.md#reloading).',
+      'can validate the file against [server.schema.json](server.schema.json). A setting ' +
+      'marked "Reloads" takes effect without a restart when the file changes. One marked ' +
+      '"Reloads with workers" does so only on a node with [multiple ' +
+      'workers](workers.md#reloading).',
     root: serverConfig,
     hasSchema: true,
   },
   {
     name: 'agent',
     title: 'piko agent start',
-    about:
+    intro:
       'All agent settings. Set them as flags or in the file given by `--config.path`. ' +
-        'Editors can validate the file against [agent.schema.json](agent.schema.json). A ' +
-        'setting marked "Reloads" takes effect without a restart when the file changes. For a ' +
-        'single endpoint, [piko agent http](agent-http.md) needs no file.',
+      'Editors can validate the file against [agent.schema.json](agent.schema.json). A ' +
+      'setting marked "Reloads" takes effect without a restart when the file changes. For a ' +
+      'single endpoint, [piko agent http](agent-http.md) needs no file.',
     root: agentConfig,
     hasSchema: true,
   },
   {
     name: 'agent-http',
     title: 'piko agent http',
-    about: 'All settings of an agent that serves a single HTTP endpoint, given as arguments.',
+    intro: 'All settings of an agent that serves a single HTTP endpoint, given as arguments.',
     root: agentHttpConfig,
     hasSchema: false,
   },
   {
     name: 'agent-tcp',
     title: 'piko agent tcp',
-    about:
+    intro:
       'All settings of an agent that serves a single TCP endpoint, given as arguments. `piko ' +
-        'agent tls` has the same settings.',
+      'agent tls` has the same settings.',
     root: agentTcpConfig,
     hasSchema: false,
   },
   {
     name: 'agent-network',
     title: 'piko agent network',
-    about: 'All settings of an agent that serves [a network](networks.md).',
+    intro: 'All settings of an agent that serves [a network](networks.md).',
     root: agentNetworkConfig,
     hasSchema: false,
   },
   {
     name: 'forward',
     title: 'piko forward start',
-    about:
+    intro:
       'All `piko forward` settings. Set them as flags or in the file given by ' +
-        '`--config.path`. Editors can validate the file against ' +
-        '[forward.schema.json](forward.schema.json). For a single port, [piko forward ' +
-        'tcp](forward-tcp.md) needs no file.',
+      '`--config.path`. Editors can validate the file against ' +
+      '[forward.schema.json](forward.schema.json). For a single port, [piko forward ' +
+      'tcp](forward-tcp.md) needs no file.',
     root: forwardConfig,
     hasSchema: true,
   },
   {
     name: 'forward-tcp',
     title: 'piko forward tcp',
-    about:
+    intro:
       'All settings for forwarding a single port, given as arguments. `piko forward socks` ' +
-        'has the same settings except `target`, and `piko forward stdio` the same except `log`.',
+      'has the same settings except `target`, and `piko forward stdio` the same except `log`.',
     root: forwardTcpConfig,
     hasSchema: false,
   },
 ]
 
-const SDK_ABOUT =
+const SDK_INTRO =
   "All exports of `import … from 'piko'`. For usage, see [the SDK guide](../manage/sdk.md)."
 
-const SDK_ADMIN_ABOUT =
+const SDK_ADMIN_INTRO =
   "All exports of `import … from 'piko/admin'`, for programs that manage Piko. For usage, " +
-    'see [the SDK guide](../manage/sdk.md#operate-piko).'
+  'see [the SDK guide](../manage/sdk.md#operate-piko).'
 
-const API_ABOUT =
+const API_INTRO =
   'All admin API operations under `/api/v1`, also available as an OpenAPI document: ' +
-    '[openapi.json](openapi.json). For usage, see [the API guide](../manage/api.md).'
+  '[openapi.json](openapi.json). For usage, see [the API guide](../manage/api.md).'
 
-const PROBLEMS_ABOUT =
+const PROBLEMS_INTRO =
   'The problem codes that a node can report. For where problems appear and how to fix them, ' +
-    'see [troubleshooting](../manage/troubleshooting.md#what-is-wrong-now). A node lists up to ' +
-    `${OF_CODE_MAX} problems per code and counts the rest in one extra entry.`
+  'see [troubleshooting](../manage/troubleshooting.md#what-is-wrong-now). A node lists up to ' +
+  `${FAULTS_PER_CODE_MAX} problems per code and counts the rest in one extra entry.`
 
-function problemReference(): string {
+function renderProblemReference(): string {
   const rows = Object.entries(PROBLEM_CODES).map(
     ([code, meaning]) => `| \`${code}\` | ${meaning} |`,
   )
@@ -117,27 +117,27 @@ function problemReference(): string {
 }
 
 /** Generates the files in docs/reference, keyed by file name. */
-export function referenceFiles(): ReadonlyMap<string, string> {
+export function generateReferenceFiles(): ReadonlyMap<string, string> {
   const files = new Map<string, string>()
-  for (const { name, title, about, root, hasSchema } of PAGES) {
-    files.set(`${name}.md`, withIntroduction(referencePage(root, title), about))
+  for (const { name, title, intro, root, hasSchema } of PAGES) {
+    files.set(`${name}.md`, withIntroduction(renderReferencePage(root, title), intro))
     if (!hasSchema) continue
     files.set(`${name}.schema.json`, `${JSON.stringify(jsonSchema(root, title), undefined, 2)}\n`)
   }
-  const sdk = sdkReference('SDK', 'piko')
-  files.set('sdk.md', withIntroduction(sdk, SDK_ABOUT, 'comments in src/sdk'))
-  const sdkAdmin = sdkReference('SDK for operators', 'piko/admin')
-  files.set('sdk-admin.md', withIntroduction(sdkAdmin, SDK_ADMIN_ABOUT, 'comments in src/sdk'))
-  files.set('api.md', withIntroduction(apiReference(), API_ABOUT, 'operations in src/server'))
+  const sdk = renderSdkReference('SDK', 'piko')
+  files.set('sdk.md', withIntroduction(sdk, SDK_INTRO, 'comments in src/sdk'))
+  const sdkAdmin = renderSdkReference('SDK for operators', 'piko/admin')
+  files.set('sdk-admin.md', withIntroduction(sdkAdmin, SDK_ADMIN_INTRO, 'comments in src/sdk'))
+  files.set('api.md', withIntroduction(renderApiReference(), API_INTRO, 'operations in src/server'))
   const codes = 'codes in src/server/problems'
-  files.set('problems.md', withIntroduction(problemReference(), PROBLEMS_ABOUT, codes))
-  files.set('openapi.json', `${JSON.stringify(openApiDocument(OPERATIONS), undefined, 2)}\n`)
+  files.set('problems.md', withIntroduction(renderProblemReference(), PROBLEMS_INTRO, codes))
+  files.set('openapi.json', `${JSON.stringify(buildOpenApiDocument(OPERATIONS), undefined, 2)}\n`)
   return files
 }
 
 /** Inserts an introduction and a "generated from" comment below the page's title. */
-function withIntroduction(page: string, about: string, source = 'settings in src'): string {
+function withIntroduction(page: string, intro: string, source = 'settings in src'): string {
   const [title, ...rest] = page.split('\n')
-  const origin = `<!-- Generated by \`npm run docs\` from the ${source}. -->`
-  return [title, '', about, '', origin, ...rest].join('\n')
+  const generatedNote = `<!-- Generated by \`npm run docs\` from the ${source}. -->`
+  return [title, '', intro, '', generatedNote, ...rest].join('\n')
 }

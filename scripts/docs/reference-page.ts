@@ -1,85 +1,95 @@
-import { childrenOf, type Leaf, leavesOf, type Section } from '../../src/config/schema/section.ts'
-import { defaultText } from '../../src/config/describe/value-text.ts'
+import {
+  getChildren,
+  type Leaf,
+  walkLeaves,
+  type Section,
+} from '../../src/config/schema/section.ts'
+import { formatDefaultValue } from '../../src/config/describe/value-text.ts'
 
 /** Renders the Markdown reference page for all settings under `root`. */
-export function referencePage(root: Section, title: string): string {
-  const leaves = [...leavesOf(root)]
-  const general = leaves.filter(({ path }) => path.length === 1)
-  const parts = [`# ${title}`, ...chapter(undefined, undefined, general)]
-  for (const { name, setting } of childrenOf(root)) {
+export function renderReferencePage(root: Section, title: string): string {
+  const leaves = [...walkLeaves(root)]
+  const topLevel = leaves.filter(({ path }) => path.length === 1)
+  const parts = [`# ${title}`, ...renderSection(undefined, undefined, topLevel)]
+  for (const { name, setting } of getChildren(root)) {
     if (setting.node !== 'section') continue
-    const members = leaves.filter(({ path }) => path.length > 1 && path[0] === name)
-    parts.push(...chapter(name, setting.options.help, members))
+    const children = leaves.filter(({ path }) => path.length > 1 && path[0] === name)
+    parts.push(...renderSection(name, setting.options.help, children))
   }
   return `${parts.join('\n\n')}\n`
 }
 
-function chapter(
+function renderSection(
   name: string | undefined,
   help: string | undefined,
   leaves: readonly Leaf[],
 ): string[] {
   if (leaves.length === 0) return []
-  const head = name === undefined ? [] : [`## \`${name}\``]
-  return [...head, ...(help === undefined ? [] : [help]), table(leaves), ...itemChapters(leaves)]
+  const heading = name === undefined ? [] : [`## \`${name}\``]
+  return [
+    ...heading,
+    ...(help === undefined ? [] : [help]),
+    renderTable(leaves),
+    ...renderItemSections(leaves),
+  ]
 }
 
 /** Renders a subsection for each list of sections, with a table of the settings of one item. */
-function itemChapters(leaves: readonly Leaf[]): string[] {
+function renderItemSections(leaves: readonly Leaf[]): string[] {
   return leaves.flatMap(({ path, setting }) => {
     if (setting.node !== 'items') return []
-    const members = [...leavesOf(setting.of, { yamlOnly: true })]
-    const head = `### An item of \`${path.join('.')}\``
-    return [head, table(members), ...itemChapters(members)]
+    const children = [...walkLeaves(setting.of, { yamlOnly: true })]
+    const heading = `### An item of \`${path.join('.')}\``
+    return [heading, renderTable(children), ...renderItemSections(children)]
   })
 }
 
-function table(leaves: readonly Leaf[]): string {
+function renderTable(leaves: readonly Leaf[]): string {
   const rows = leaves.map((leaf) => {
     const { path, flag, setting } = leaf
-    const initial = defaultText(setting)
-    return row([
-      code(path.join('.')),
-      flag === undefined ? '' : code(`--${flag}`),
-      typeOf(setting),
-      initial === undefined ? '' : code(initial),
-      description(leaf),
+    const defaultValue = formatDefaultValue(setting)
+    return renderRow([
+      inlineCode(path.join('.')),
+      flag === undefined ? '' : inlineCode(`--${flag}`),
+      formatType(setting),
+      defaultValue === undefined ? '' : inlineCode(defaultValue),
+      describeSetting(leaf),
     ])
   })
   return [
-    row(['YAML', 'Flag', 'Type', 'Default', 'Meaning']),
-    row(Array(5).fill('---')),
+    renderRow(['YAML', 'Flag', 'Type', 'Default', 'Meaning']),
+    renderRow(Array(5).fill('---')),
     ...rows,
   ].join('\n')
 }
 
-function typeOf(setting: Leaf['setting']): string {
+function formatType(setting: Leaf['setting']): string {
   if (setting.node === 'items') return 'list of sections'
   if (setting.node === 'list') return `list of ${setting.of.type}`
   const { choices, type, options } = setting
   if (options.unit !== undefined) return `${type} (${options.unit})`
-  return choices?.map(code).join(', ') ?? type
+  return choices?.map(inlineCode).join(', ') ?? type
 }
 
-function description({ setting, reload }: Leaf): string {
+function describeSetting({ setting, reload }: Leaf): string {
   const { help, required, deprecated, variable, ifEmpty, aliases = [] } = setting.options
-  const remarks = [
+  const notes = [
     ...(required === true ? ['Required.'] : []),
     ...(ifEmpty === 'deliberate' ? ['Must not be blank.'] : []),
     ...(ifEmpty === 'refused' && required !== true ? ['Must not be empty.'] : []),
-    ...(variable === undefined ? [] : [`Environment variable: ${code(variable)}.`]),
+    ...(variable === undefined ? [] : [`Environment variable: ${inlineCode(variable)}.`]),
     ...(reload === true ? ['Reloads.'] : []),
     ...(reload === 'workers' ? ['Reloads with workers.'] : []),
     ...(deprecated === undefined ? [] : [`Deprecated: ${deprecated}.`]),
-    ...(aliases.length === 0 ? [] : [`Also read as ${aliases.map(code).join(', ')}.`]),
+    ...(aliases.length === 0 ? [] : [`Also read as ${aliases.map(inlineCode).join(', ')}.`]),
   ]
-  return [help, ...remarks].join(' ')
+  return [help, ...notes].join(' ')
 }
 
-function code(text: string): string {
+function inlineCode(text: string): string {
   return `\`${text}\``
 }
 
-function row(cells: readonly string[]): string {
+function renderRow(cells: readonly string[]): string {
   return `| ${cells.map((cell) => cell.replaceAll('|', String.raw`\|`)).join(' | ')} |`
 }

@@ -18,16 +18,16 @@ const AGENTS = [
 ] as const
 
 /** Starts a node with enrolled agents in every state. The node exits with this process. */
-export async function startSampleFleet(folder: string): Promise<{ adminPort: number }> {
+export async function startSampleFleet(directory: string): Promise<{ adminPort: number }> {
   const flags = [
     ...['proxy', 'upstream', 'admin', 'cluster.gossip'].map((p) => `${p}.bind-addr=127.0.0.1:0`),
     `upstream.auth.hmac-secret-key=${randomBytes(32).toString('hex')}`,
-    `state-dir=${join(folder, 'node')}`,
+    `state-dir=${join(directory, 'node')}`,
     'cluster.node-id=n1',
     'log.format=json',
   ].map((flag) => `--${flag}`)
   const node = new PikoProcess('node', [process.execPath, PIKO, 'server', ...flags])
-  const ports = (await node.logged('node started')).fields
+  const ports = (await node.waitForMessage('node started')).fields
   const adminPort = Number(ports['admin-port'])
   const url = `http://127.0.0.1:${Number(ports['upstream-port'])}`
   const post = async (path: string, body = {}): Promise<{ key: string }> => {
@@ -37,18 +37,19 @@ export async function startSampleFleet(folder: string): Promise<{ adminPort: num
     if (!response.ok) throw new Error(await response.text())
     return (await response.json()) as { key: string }
   }
-  for (const [name, site, fate] of AGENTS) {
+  for (const [name, site, state] of AGENTS) {
     const labels = { fleet: `${name.split('-')[0]}s`, site }
-    const { key } = await post('join-keys', { names: name, labels, approve: fate === 'pending' })
-    const token = enroll({ url, name, joinKey: key, stateDir: join(folder, name) })
-    if (fate === 'pending') {
+    const { key } = await post('join-keys', { names: name, labels, approve: state === 'pending' })
+    const token = enroll({ url, name, joinKey: key, stateDir: join(directory, name) })
+    if (state === 'pending') {
       await token().catch(() => {})
       continue
     }
     const ids = name.startsWith('pump') ? [name, `${name}--ssh`] : [name]
     const listeners = await Promise.all(ids.map(async (id) => listen(id, { url, name, token })))
-    if (fate !== 'online') await Promise.all(listeners.map(async (one) => one.shutdown()))
-    if (fate === 'removed') await post(`agents/${name}/remove`)
+    if (state !== 'online')
+      await Promise.all(listeners.map(async (listener) => listener.shutdown()))
+    if (state === 'removed') await post(`agents/${name}/remove`)
   }
   return { adminPort }
 }

@@ -3,7 +3,7 @@ import { transpileDeclaration } from 'typescript'
 import { PIKO_ERRORS } from '../../src/sdk/connect/piko-error.ts'
 
 /** The SDK's entry points, keyed by import specifier. */
-const ENTRIES = {
+const ENTRY_POINTS = {
   piko: new URL('../../src/sdk/index.ts', import.meta.url),
   'piko/admin': new URL('../../src/sdk/admin/index.ts', import.meta.url),
 } as const
@@ -17,17 +17,17 @@ const DECLARATION = new RegExp(
 )
 
 /** Renders a Markdown page with the doc comment and type of every export of an entry point. */
-export function sdkReference(title: string, entry: keyof typeof ENTRIES): string {
-  const sections = [...exportsOf(ENTRIES[entry])].map(({ name, file }) => {
-    if (name === 'PIKO_ERRORS') return errorTable()
-    const { comment, code } = declarationOf(name, file)
+export function renderSdkReference(title: string, entry: keyof typeof ENTRY_POINTS): string {
+  const sections = [...listExports(ENTRY_POINTS[entry])].map(({ name, file }) => {
+    if (name === 'PIKO_ERRORS') return renderErrorTable()
+    const { comment, code } = findDeclaration(name, file)
     return [`## ${name}`, '', comment, '', '```ts', code, '```', ''].join('\n')
   })
   return [`# ${title}`, '', ...sections].join('\n')
 }
 
 /** Yields each name that a module re-exports, with the file that declares it. */
-function* exportsOf(entry: URL): Generator<{ name: string; file: URL }> {
+function* listExports(entry: URL): Generator<{ name: string; file: URL }> {
   const source = readFileSync(entry, 'utf8')
   for (const [, names = '', path = ''] of source.matchAll(/{([^}]*)} from '([^']+)'/g)) {
     const file = new URL(path, entry)
@@ -37,20 +37,20 @@ function* exportsOf(entry: URL): Generator<{ name: string; file: URL }> {
   }
 }
 
-function declarationOf(name: string, file: URL): { comment: string; code: string } {
+function findDeclaration(name: string, file: URL): { comment: string; code: string } {
   const { outputText } = transpileDeclaration(readFileSync(file, 'utf8'), {
     fileName: file.pathname,
   })
-  for (const [text, comment = '', declared] of outputText.matchAll(DECLARATION)) {
-    if (declared !== name) continue
+  for (const [text, comment = '', declaredName] of outputText.matchAll(DECLARATION)) {
+    if (declaredName !== name) continue
     const code = text.slice(text.indexOf('export '))
-    return { comment: prose(comment), code: withoutPrivates(code).trimEnd() }
+    return { comment: toMarkdown(comment), code: stripPrivateMembers(code).trimEnd() }
   }
   throw new Error(`${name} is not declared in ${file.pathname}`)
 }
 
 /** Converts a doc comment to Markdown. Indented lines are code blocks in both. */
-function prose(comment: string): string {
+function toMarkdown(comment: string): string {
   return comment
     .split('\n')
     .map((line) => line.replace(/^\s*\* ?/, '').trimEnd())
@@ -59,7 +59,7 @@ function prose(comment: string): string {
 }
 
 /** Removes internal members: private ones, and constructors that only `listen` calls. */
-function withoutPrivates(code: string): string {
+function stripPrivateMembers(code: string): string {
   return code
     .replaceAll(
       /^ +\/\*\*(?:(?!\*\/)[^])*\*\/\n(?= +(?:private |constructor\(\{|\[.*\]: \())/gm,
@@ -70,7 +70,7 @@ function withoutPrivates(code: string): string {
     .replaceAll(/^ {4}/gm, '  ')
 }
 
-function errorTable(): string {
+function renderErrorTable(): string {
   const rows = Object.entries(PIKO_ERRORS).map(
     ([code, { retryable, text }]) => `| \`${code}\` | ${retryable ? 'yes' : 'no'} | ${text} |`,
   )

@@ -1,10 +1,10 @@
-import { buildCommit } from '../build-commit.ts'
-import { sourceDate } from './tools.ts'
+import { getBuildCommit } from '../build-commit.ts'
+import { getSourceDateEpoch } from './tools.ts'
 
 /** Returns the commit and timestamp that are embedded in every artefact. */
-export function buildInfo(): { readonly commit: string; readonly created: string } {
+export function getBuildInfo(): { readonly commit: string; readonly created: string } {
   return {
-    commit: buildCommit() ?? '',
-    created: new Date(Number(sourceDate()) * 1_000).toISOString(),
+    commit: getBuildCommit() ?? '',
+    created: new Date(Number(getSourceDateEpoch()) * 1_000).toISOString(),
   }
 }

@@ -9,12 +9,12 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { buildInfo } from './build-info.ts'
-import { stripOf, stripRemedy } from './executables.ts'
-import { allLicences, LICENCES } from './licences.ts'
-import { type Architecture, IMAGE_BUILDS, nodeBinary } from './node-builds.ts'
-import { OciLayout, placeFile } from './oci-image.ts'
-import { need, outputOf, run } from './tools.ts'
+import { getBuildInfo } from './build-info.ts'
+import { getStripCommand, getStripInstallHint } from './executables.ts'
+import { appendNodeLicence, LICENCES_FILE } from './licences.ts'
+import { type Architecture, IMAGE_BUILDS, getNodeBinary } from './node-builds.ts'
+import { OciLayout, copyIntoRootfs } from './oci-image.ts'
+import { requireTool, captureOutput, run } from './tools.ts'
 
 /** The Debian packages with the libraries and data that Node needs. Their binaries are removed. */
 const PACKAGES = [
@@ -32,7 +32,7 @@ const MIRROR = 'http://deb.debian.org/debian'
 const DEBIAN_ARCH = { x64: 'amd64', arm64: 'arm64' } as const
 
 /** Directories that Node doesn't need. The image has no shell or other programs. */
-const UNUSED = [
+const UNUSED_PATHS = [
   'usr/share/man',
   'usr/share/locale',
   'usr/share/lintian',
@@ -65,32 +65,35 @@ export function buildImage(options: {
   readonly architectures: readonly Architecture[]
 }): string[] {
   const { version, bundle, work, out, architectures } = options
-  need('mmdebstrap', 'apt-get install mmdebstrap, or build with docker: deploy/docker/Dockerfile')
+  requireTool(
+    'mmdebstrap',
+    'apt-get install mmdebstrap, or build with docker: deploy/docker/Dockerfile',
+  )
   const files: string[] = []
   const index = new OciLayout(join(work, 'layout'))
   for (const arch of architectures) {
-    need(stripOf(arch), stripRemedy(arch))
+    requireTool(getStripCommand(arch), getStripInstallHint(arch))
     const root = join(work, `root-${arch}`)
-    makeRoot(root, arch)
-    placeProgram(root, arch, bundle)
+    buildRootfs(root, arch)
+    installProgram(root, arch, bundle)
     const architecture = DEBIAN_ARCH[arch]
-    const facts = { architecture, config: imageConfig(version) }
+    const metadata = { architecture, config: buildImageConfig(version) }
     const names = ['piko', 'pico']
     const tags = names.flatMap((name) => [`${name}:latest`, `${name}:${version}`])
     // Write one archive per architecture, because `docker load` assigns a tag to only one image.
-    const single = new OciLayout(join(work, `layout-${arch}`))
-    single.add(root, { ...facts, tags })
+    const singleArchLayout = new OciLayout(join(work, `layout-${arch}`))
+    singleArchLayout.add(root, { ...metadata, tags })
     files.push(join(out, `piko_${version}_linux_${architecture}_image.tar`))
-    single.write(files.at(-1) as string)
+    singleArchLayout.write(files.at(-1) as string)
     if (architectures.length > 1) {
-      index.add(root, { ...facts, tags: tags.map((tag) => `${tag}-${architecture}`) })
+      index.add(root, { ...metadata, tags: tags.map((tag) => `${tag}-${architecture}`) })
     }
   }
   if (architectures.length > 1) index.write(join(out, `piko_${version}_oci.tar`))
   return files
 }
 
-function makeRoot(root: string, arch: Architecture): void {
+function buildRootfs(root: string, arch: Architecture): void {
   rmSync(root, { recursive: true, force: true })
   run('mmdebstrap', [
     '--quiet',
@@ -107,9 +110,9 @@ function makeRoot(root: string, arch: Architecture): void {
     .map((name) => readFileSync(join(certificates, name), 'utf8'))
   mkdirSync(join(root, 'etc/ssl/certs'), { recursive: true })
   writeFileSync(join(root, 'etc/ssl/certs/ca-certificates.crt'), bundle.join(''))
-  const versions = packageVersions(root)
-  for (const path of UNUSED) rmSync(join(root, path), { recursive: true, force: true })
-  removeDocuments(join(root, 'usr/share/doc'))
+  const versions = readPackageStatus(root)
+  for (const path of UNUSED_PATHS) rmSync(join(root, path), { recursive: true, force: true })
+  removeDocs(join(root, 'usr/share/doc'))
   removePrograms(root)
   // Vulnerability scanners read the installed packages and their versions from this file.
   mkdirSync(join(root, 'var/lib/dpkg'), { recursive: true })
@@ -119,13 +122,13 @@ function makeRoot(root: string, arch: Architecture): void {
     `root:x:0:0:root:/:/none\npiko:x:${UID}:${UID}:piko:/:/none\n`,
   )
   writeFileSync(join(root, 'etc/group'), `root:x:0:\npiko:x:${UID}:\n`)
-  // The state_dir. A new volume inherits this mode, so the node can write to it as any user.
+  // The state_dir. A new volume inherits this mode, so the node can write to it with any UID.
   mkdirSync(join(root, 'var/lib/piko'))
   chmodSync(join(root, 'var/lib/piko'), 0o1777)
 }
 
 /** Returns the list of installed packages in dpkg's status file format. */
-function packageVersions(root: string): string {
+function readPackageStatus(root: string): string {
   const status = readFileSync(join(root, 'var/lib/dpkg/status'), 'utf8')
   if (status.trim() !== '') return status
   const available = join(root, 'var/lib/dpkg/available')
@@ -133,18 +136,18 @@ function packageVersions(root: string): string {
 }
 
 /** Removes package documentation, except for licences. */
-function removeDocuments(folder: string): void {
-  for (const entry of readdirSync(folder, { withFileTypes: true })) {
+function removeDocs(directory: string): void {
+  for (const entry of readdirSync(directory, { withFileTypes: true })) {
     if (!entry.isDirectory()) continue
-    for (const name of readdirSync(join(folder, entry.name))) {
-      if (name !== 'copyright') rmSync(join(folder, entry.name, name), { recursive: true })
+    for (const name of readdirSync(join(directory, entry.name))) {
+      if (name !== 'copyright') rmSync(join(directory, entry.name, name), { recursive: true })
     }
   }
 }
 
 /** Removes all executables, including shells, and the package manager's data. */
 function removePrograms(root: string): void {
-  for (const folder of [
+  for (const directory of [
     'usr/bin',
     'bin',
     'sbin',
@@ -154,30 +157,34 @@ function removePrograms(root: string): void {
     'var/log',
     'etc/dpkg',
   ]) {
-    rmSync(join(root, folder), { recursive: true, force: true })
+    rmSync(join(root, directory), { recursive: true, force: true })
   }
   mkdirSync(join(root, 'usr/bin'), { recursive: true })
   symlinkSync('usr/bin', join(root, 'bin'))
 }
 
-function placeProgram(root: string, arch: Architecture, bundle: string): void {
+function installProgram(root: string, arch: Architecture, bundle: string): void {
   const node = join(root, 'usr/bin/node')
-  placeFile(root, 'usr/bin/node', nodeBinary(IMAGE_BUILDS[arch]))
+  copyIntoRootfs(root, 'usr/bin/node', getNodeBinary(IMAGE_BUILDS[arch]))
   chmodSync(node, 0o755)
-  run(stripOf(arch), [node])
-  placeFile(root, 'usr/bin/piko', bundle)
+  run(getStripCommand(arch), [node])
+  copyIntoRootfs(root, 'usr/bin/piko', bundle)
   const program = join(root, 'usr/bin/piko')
   // The image has no /usr/bin/env.
   writeFileSync(program, readFileSync(bundle, 'utf8').replace(/^#!.*/, '#!/usr/bin/node'))
   chmodSync(program, 0o755)
   symlinkSync('piko', join(root, 'usr/bin/pico'))
-  for (const file of ['LICENSE', 'CHANGELOG.md']) placeFile(root, `usr/share/piko/${file}`, file)
-  const licences = readFileSync(join(dirname(bundle), LICENCES), 'utf8')
-  writeFileSync(join(root, 'usr/share/piko', LICENCES), allLicences(licences, IMAGE_BUILDS[arch]))
+  for (const file of ['LICENSE', 'CHANGELOG.md'])
+    copyIntoRootfs(root, `usr/share/piko/${file}`, file)
+  const licences = readFileSync(join(dirname(bundle), LICENCES_FILE), 'utf8')
+  writeFileSync(
+    join(root, 'usr/share/piko', LICENCES_FILE),
+    appendNodeLicence(licences, IMAGE_BUILDS[arch]),
+  )
 }
 
-function imageConfig(version: string): Readonly<Record<string, unknown>> {
-  const { commit, created } = buildInfo()
+function buildImageConfig(version: string): Readonly<Record<string, unknown>> {
+  const { commit, created } = getBuildInfo()
   return {
     User: `${UID}:${UID}`,
     Env: [
@@ -203,14 +210,14 @@ function imageConfig(version: string): Readonly<Record<string, unknown>> {
       StartPeriod: 10e9,
       Retries: 3,
     },
-    Labels: labels({ version, commit, created }),
+    Labels: buildLabels({ version, commit, created }),
   }
 }
 
-function labels(facts: { version: string; commit: string; created: string }): object {
-  const { version, commit, created } = facts
+function buildLabels(metadata: { version: string; commit: string; created: string }): object {
+  const { version, commit, created } = metadata
   const { PIKO_SOURCE_URL: source = '' } = process.env
-  const own = {
+  const ociLabels = {
     title: 'piko',
     description: 'A tunnel for production traffic: reach services without a public address.',
     version,
@@ -225,11 +232,11 @@ function labels(facts: { version: string; commit: string; created: string }): ob
     'base.name': 'scratch',
   }
   return Object.fromEntries(
-    Object.entries(own).map(([name, value]) => [`org.opencontainers.image.${name}`, value]),
+    Object.entries(ociLabels).map(([name, value]) => [`org.opencontainers.image.${name}`, value]),
   )
 }
 
 /** Loads an image into the local container engine. */
 export function loadImage(file: string): void {
-  process.stdout.write(`${outputOf('docker', ['load', '--input', file])}\n`)
+  process.stdout.write(`${captureOutput('docker', ['load', '--input', file])}\n`)
 }

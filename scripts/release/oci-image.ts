@@ -2,22 +2,22 @@ import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'no
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { sha256, writeTar } from './archive.ts'
-import { sourceDate } from './tools.ts'
+import { getSourceDateEpoch } from './tools.ts'
 
-export interface ImageFacts {
+export interface ImageMetadata {
   /** The OCI architecture name: amd64 or arm64. */
   readonly architecture: string
   readonly config: Readonly<Record<string, unknown>>
   readonly tags: readonly string[]
 }
 
-interface Blob {
+interface BlobDescriptor {
   readonly mediaType: string
   readonly digest: string
   readonly size: number
 }
 
-const MEDIA = 'application/vnd.oci.image'
+const MEDIA_TYPE_PREFIX = 'application/vnd.oci.image'
 
 /**
  * A directory in the OCI image layout, which also contains the manifest that `docker load` reads:
@@ -31,74 +31,90 @@ const MEDIA = 'application/vnd.oci.image'
  * No container engine is needed to write it, and the output is reproducible.
  */
 export class OciLayout {
-  private readonly folder: string
-  private readonly manifests: (Blob & { platform: object })[] = []
-  private readonly loadable: object[] = []
+  private readonly directory: string
+  private readonly manifests: (BlobDescriptor & { platform: object })[] = []
+  private readonly dockerManifests: object[] = []
 
-  constructor(folder: string) {
-    this.folder = folder
-    rmSync(folder, { recursive: true, force: true })
-    mkdirSync(join(folder, 'blobs/sha256'), { recursive: true })
+  constructor(directory: string) {
+    this.directory = directory
+    rmSync(directory, { recursive: true, force: true })
+    mkdirSync(join(directory, 'blobs/sha256'), { recursive: true })
   }
 
   /** Adds a single-layer image made from the root filesystem at `root`. */
-  add(root: string, { architecture, config, tags }: ImageFacts): void {
-    const tar = `${this.folder}.layer`
+  add(root: string, { architecture, config, tags }: ImageMetadata): void {
+    const tar = `${this.directory}.layer`
     writeTar(tar, root, ['.'])
-    const plain = readFileSync(tar)
+    const uncompressed = readFileSync(tar)
     rmSync(tar)
-    const layer = this.blob(gzipSync(plain, { level: 9 }), `${MEDIA}.layer.v1.tar+gzip`)
-    const created = new Date(Number(sourceDate()) * 1_000).toISOString()
+    const layer = this.addBlob(
+      gzipSync(uncompressed, { level: 9 }),
+      `${MEDIA_TYPE_PREFIX}.layer.v1.tar+gzip`,
+    )
+    const created = new Date(Number(getSourceDateEpoch()) * 1_000).toISOString()
     const image = {
       created,
       architecture,
       os: 'linux',
       config,
-      rootfs: { type: 'layers', diff_ids: [`sha256:${sha256(plain)}`] },
+      rootfs: { type: 'layers', diff_ids: [`sha256:${sha256(uncompressed)}`] },
       history: [{ created, created_by: 'make image' }],
     }
-    const described = this.json(image, `${MEDIA}.config.v1+json`)
-    const manifest = this.json(
+    const configBlob = this.addJsonBlob(image, `${MEDIA_TYPE_PREFIX}.config.v1+json`)
+    const manifest = this.addJsonBlob(
       {
         schemaVersion: 2,
-        mediaType: `${MEDIA}.manifest.v1+json`,
-        config: described,
+        mediaType: `${MEDIA_TYPE_PREFIX}.manifest.v1+json`,
+        config: configBlob,
         layers: [layer],
       },
-      `${MEDIA}.manifest.v1+json`,
+      `${MEDIA_TYPE_PREFIX}.manifest.v1+json`,
     )
     this.manifests.push({ ...manifest, platform: { architecture, os: 'linux' } })
-    const path = ({ digest }: Blob): string => `blobs/${digest.replace(':', '/')}`
-    this.loadable.push({ Config: path(described), RepoTags: tags, Layers: [path(layer)] })
+    const getBlobPath = ({ digest }: BlobDescriptor): string => `blobs/${digest.replace(':', '/')}`
+    this.dockerManifests.push({
+      Config: getBlobPath(configBlob),
+      RepoTags: tags,
+      Layers: [getBlobPath(layer)],
+    })
   }
 
   /** Writes the layout as a tar archive. */
   write(file: string): void {
-    const text = (name: string, value: unknown): void =>
-      writeFileSync(join(this.folder, name), JSON.stringify(value))
-    text('oci-layout', { imageLayoutVersion: '1.0.0' })
-    const mediaType = `${MEDIA}.index.v1+json`
-    const index = (manifests: readonly Blob[]) => ({ schemaVersion: 2, mediaType, manifests })
-    const all = index(this.manifests)
-    text('index.json', this.manifests.length > 1 ? index([this.json(all, mediaType)]) : all)
-    text('manifest.json', this.loadable)
+    const writeJson = (name: string, value: unknown): void =>
+      writeFileSync(join(this.directory, name), JSON.stringify(value))
+    writeJson('oci-layout', { imageLayoutVersion: '1.0.0' })
+    const mediaType = `${MEDIA_TYPE_PREFIX}.index.v1+json`
+    const index = (manifests: readonly BlobDescriptor[]) => ({
+      schemaVersion: 2,
+      mediaType,
+      manifests,
+    })
+    const manifestIndex = index(this.manifests)
+    writeJson(
+      'index.json',
+      this.manifests.length > 1
+        ? index([this.addJsonBlob(manifestIndex, mediaType)])
+        : manifestIndex,
+    )
+    writeJson('manifest.json', this.dockerManifests)
     const names = ['oci-layout', 'index.json', 'manifest.json', 'blobs']
-    writeTar(file, this.folder, names)
+    writeTar(file, this.directory, names)
   }
 
-  private json(value: unknown, mediaType: string): Blob {
-    return this.blob(Buffer.from(JSON.stringify(value)), mediaType)
+  private addJsonBlob(value: unknown, mediaType: string): BlobDescriptor {
+    return this.addBlob(Buffer.from(JSON.stringify(value)), mediaType)
   }
 
-  private blob(data: Uint8Array, mediaType: string): Blob {
+  private addBlob(data: Uint8Array, mediaType: string): BlobDescriptor {
     const hash = sha256(data)
-    writeFileSync(join(this.folder, 'blobs/sha256', hash), data)
+    writeFileSync(join(this.directory, 'blobs/sha256', hash), data)
     return { mediaType, digest: `sha256:${hash}`, size: data.length }
   }
 }
 
 /** Copies a file into an image's root filesystem, creating parent directories. */
-export function placeFile(root: string, path: string, from: string): void {
+export function copyIntoRootfs(root: string, path: string, from: string): void {
   const to = join(root, path)
   mkdirSync(join(to, '..'), { recursive: true })
   copyFileSync(from, to)

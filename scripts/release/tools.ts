@@ -8,12 +8,12 @@ export class MissingToolError extends Error {
 
 /** Runs a program with inherited output. Throws if it fails. */
 export function run(program: string, args: readonly string[], env: NodeJS.ProcessEnv = {}): void {
-  const all = { ...process.env, ...env }
-  execFileSync(program, args, { stdio: ['ignore', 'inherit', 'inherit'], env: all })
+  const mergedEnv = { ...process.env, ...env }
+  execFileSync(program, args, { stdio: ['ignore', 'inherit', 'inherit'], env: mergedEnv })
 }
 
 /** Runs a program and returns its trimmed stdout. Throws if it fails. */
-export function outputOf(program: string, args: readonly string[], cwd = '.'): string {
+export function captureOutput(program: string, args: readonly string[], cwd = '.'): string {
   const stdio: ('ignore' | 'pipe' | 'inherit')[] = ['ignore', 'pipe', 'inherit']
   return execFileSync(program, args, { encoding: 'utf8', stdio, cwd }).trim()
 }
@@ -28,12 +28,12 @@ export function hasTool(program: string): boolean {
 }
 
 /** Throws a MissingToolError unless the program is installed. */
-export function need(program: string, remedy: string): void {
-  if (!hasTool(program)) throw new MissingToolError(`${program} is not installed; ${remedy}`)
+export function requireTool(program: string, installHint: string): void {
+  if (!hasTool(program)) throw new MissingToolError(`${program} is not installed; ${installHint}`)
 }
 
 /** Reads the version from package.json. */
-export function packageVersion(): string {
+export function readPackageVersion(): string {
   return (JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }).version
 }
 
@@ -41,9 +41,9 @@ export function packageVersion(): string {
  * Returns the timestamp for all artefacts, in Unix seconds. It defaults to the commit time, which
  * keeps builds reproducible (https://reproducible-builds.org/specs/source-date-epoch/).
  */
-export function sourceDate(): string {
+export function getSourceDateEpoch(): string {
   const { SOURCE_DATE_EPOCH } = process.env
-  return SOURCE_DATE_EPOCH ?? outputOf('git', ['log', '-1', '--format=%ct'])
+  return SOURCE_DATE_EPOCH ?? captureOutput('git', ['log', '-1', '--format=%ct'])
 }
 
 /** Runs a script's main function. A missing tool prints one line instead of a stack trace. */

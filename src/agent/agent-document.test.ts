@@ -1,5 +1,9 @@
 import { expect, test } from 'vitest'
-import { mergedAgents, type AgentDocument, type PastRequestDocument } from './agent-document.ts'
+import {
+  mergeAgentDocuments,
+  type AgentDocument,
+  type PastRequestDocument,
+} from './agent-document.ts'
 
 function agentOf(nodes: Record<string, number>, times: readonly string[]): AgentDocument {
   const listener = {
@@ -14,7 +18,7 @@ function agentOf(nodes: Record<string, number>, times: readonly string[]): Agent
 }
 
 test("mergeAgentDocuments: merges a listener's nodes across processes and sorts requests newest first", () => {
-  const merged = mergedAgents([
+  const merged = mergeAgentDocuments([
     agentOf({}, ['2026-01-01T00:00:03Z', '2026-01-01T00:00:01Z']),
     agentOf({ n1: 5, n2: 7 }, ['2026-01-01T00:00:02Z']),
     agentOf({ n1: 4 }, []),
@@ -33,5 +37,5 @@ test("mergeAgentDocuments: merges a listener's nodes across processes and sorts 
 
 test('mergeAgentDocuments: caps the merged requests at the history size of one process', () => {
   const times = Array.from({ length: 80 }, () => '2026-01-01T00:00:00Z')
-  expect(mergedAgents([agentOf({}, times), agentOf({}, times)]).requests).toHaveLength(100)
+  expect(mergeAgentDocuments([agentOf({}, times), agentOf({}, times)]).requests).toHaveLength(100)
 })

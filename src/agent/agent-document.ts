@@ -41,23 +41,27 @@ export interface AgentDocument {
 }
 
 /** The result of replaying a recorded request. */
-export type RepeatOutcome =
+export type ReplayResult =
   | { readonly request: PastRequestDocument }
   | { readonly status: 404 | 409; readonly error: string }
 
 /** The worker processes of a multi-process agent, as seen from the primary process. */
-export interface OtherAgents {
+export interface AgentWorkers {
   documents(): Promise<readonly AgentDocument[]>
-  repeat(requestId: number): Promise<RepeatOutcome>
+  repeat(requestId: number): Promise<ReplayResult>
 }
 
 /** Merges the status documents of an agent's processes. The primary's document must come first. */
-export function mergedAgents(agents: readonly [AgentDocument, ...AgentDocument[]]): AgentDocument {
+export function mergeAgentDocuments(
+  agents: readonly [AgentDocument, ...AgentDocument[]],
+): AgentDocument {
   const [first, ...others] = agents
   if (others.length === 0) return first
   const listeners = first.listeners.map((listener) => {
-    const same = agents.flatMap((agent) => agent.listeners.filter((one) => isSame(one, listener)))
-    return mergedListener(listener, same)
+    const matches = agents.flatMap((agent) =>
+      agent.listeners.filter((candidate) => isSameListener(candidate, listener)),
+    )
+    return mergeListenerDocuments(listener, matches)
   })
   const requests = agents
     .flatMap((agent) => agent.requests)
@@ -66,23 +70,23 @@ export function mergedAgents(agents: readonly [AgentDocument, ...AgentDocument[]
   return { ...first, listeners, requests }
 }
 
-function isSame(a: ListenerDocument, b: ListenerDocument): boolean {
+function isSameListener(a: ListenerDocument, b: ListenerDocument): boolean {
   return a.endpoint_id === b.endpoint_id && a.service === b.service
 }
 
-function mergedListener(
+function mergeListenerDocuments(
   listener: ListenerDocument,
-  same: readonly ListenerDocument[],
+  matches: readonly ListenerDocument[],
 ): ListenerDocument {
   const rtts = new Map<string, number>()
-  for (const { id, rtt_ms: rttMs } of same.flatMap(({ nodes }) => nodes)) {
+  for (const { id, rtt_ms: rttMs } of matches.flatMap(({ nodes }) => nodes)) {
     rtts.set(id, Math.min(rttMs, rtts.get(id) ?? rttMs))
   }
-  const health = same.flatMap(({ service_up: isUp }) => isUp ?? [])
+  const health = matches.flatMap(({ service_up: isUp }) => isUp ?? [])
   return {
     ...listener,
     nodes: Array.from(rtts, ([id, rttMs]) => ({ id, rtt_ms: rttMs })),
-    connected: same.some(({ connected }) => connected),
+    connected: matches.some(({ connected }) => connected),
     ...(health.length > 0 && { service_up: !health.includes(false) }),
   }
 }

@@ -1,14 +1,14 @@
 import type { Counter } from '../metrics/counter.ts'
 import type { Family } from '../metrics/family.ts'
 import type { Metrics } from '../metrics/metrics.ts'
-import type { MeasuredListener } from './listener-set.ts'
+import type { ActiveListener } from './listener-set.ts'
 
 /** Metrics for an agent's tunnels and services. `listeners` is called at scrape time. */
 export class AgentMetrics {
-  private readonly listeners: () => readonly MeasuredListener[]
+  private readonly listeners: () => readonly ActiveListener[]
   private readonly reconnects: Family<Counter>
 
-  constructor(metrics: Metrics, listeners: () => readonly MeasuredListener[]) {
+  constructor(metrics: Metrics, listeners: () => readonly ActiveListener[]) {
     this.listeners = listeners
     metrics.gauge(
       'piko_agent_listeners_on_one_node',
@@ -17,7 +17,7 @@ export class AgentMetrics {
       'max',
     )
     metrics.gauge('piko_agent_connected_tunnels', 'Number of tunnels connected to a node.', () =>
-      this.byEndpoint(
+      this.aggregateByEndpoint(
         ({ tunnels }) => tunnels.connectedCount,
         (a, b) => a + b,
       ),
@@ -30,38 +30,38 @@ export class AgentMetrics {
     metrics.gauge(
       'piko_agent_service_up',
       'Whether the last attempt to reach the service succeeded (1) or failed (0).',
-      () => this.byEndpoint(({ service }) => toNumber(service?.isUp), Math.min),
+      () => this.aggregateByEndpoint(({ service }) => toNumber(service?.isUp), Math.min),
       'min',
     )
     metrics.gauge(
       'piko_agent_node_rtt_seconds',
       'Round-trip time to each node: the minimum over the recent pings of its tunnels.',
-      () => this.roundTrips(),
+      () => this.collectRtts(),
       'min',
     )
   }
 
   /** Returns an endpoint's reconnect counter, which is exported from then on. */
-  reconnectsOf(endpointId: string): Counter {
+  getReconnectCounter(endpointId: string): Counter {
     return this.reconnects.with(endpointId)
   }
 
   /** Aggregates a value per endpoint, since several listeners may serve the same endpoint. */
-  private byEndpoint(
-    read: (listener: MeasuredListener['listener']) => number | undefined,
-    join: (a: number, b: number) => number,
+  private aggregateByEndpoint(
+    read: (listener: ActiveListener['listener']) => number | undefined,
+    combine: (a: number, b: number) => number,
   ) {
     const values = new Map<string, number>()
     for (const { endpointId, listener } of this.listeners()) {
       const value = read(listener)
       if (value === undefined) continue
-      const other = values.get(endpointId)
-      values.set(endpointId, other === undefined ? value : join(value, other))
+      const previous = values.get(endpointId)
+      values.set(endpointId, previous === undefined ? value : combine(value, previous))
     }
     return Array.from(values, ([endpoint, value]) => ({ labels: { endpoint }, value }))
   }
 
-  private roundTrips() {
+  private collectRtts() {
     const byNode = new Map<string, number>()
     for (const { listener } of this.listeners()) {
       for (const { node, rttMs } of listener.tunnels.roundTrips()) {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { agentSummary, type SummaryListener } from './agent-summary.ts'
+import { formatAgentSummary, type SummaryListener } from './agent-summary.ts'
 
 function listener(
   endpointId: string,
@@ -14,7 +14,7 @@ function listener(
 }
 
 test('formatAgentSummary: suggests the endpoint header when there is no public URL', () => {
-  expect(agentSummary([listener('my-endpoint')], 'http://localhost:8001')).toBe(`
+  expect(formatAgentSummary([listener('my-endpoint')], 'http://localhost:8001')).toBe(`
 Connected to node n1.
 
   my-endpoint → localhost:3000
@@ -25,7 +25,7 @@ Connected to node n1.
 
 test('formatAgentSummary: does not guess the proxy port when the upstream port is not the default', () => {
   const curl = "curl http://localhost:<proxy port> -H 'x-piko-endpoint: my-endpoint'"
-  expect(agentSummary([listener('my-endpoint')], 'http://localhost:9001')).toContain(curl)
+  expect(formatAgentSummary([listener('my-endpoint')], 'http://localhost:9001')).toContain(curl)
 })
 
 test('formatAgentSummary: lists several endpoints and nodes in one block', () => {
@@ -35,7 +35,7 @@ test('formatAgentSummary: lists several endpoints and nodes in one block', () =>
     listener('my-redis', { protocol: 'tcp', addr: '6379', isConnected: false, nodes: [] }),
     listener('Vault', { protocol: 'tls', addr: '8200' }),
   ]
-  expect(agentSummary(listeners, 'https://piko.example.com:8001')).toBe(`
+  expect(formatAgentSummary(listeners, 'https://piko.example.com:8001')).toBe(`
 Connected to the nodes n1, n2.
 
   orders → localhost:3000
@@ -52,5 +52,7 @@ Connected to the nodes n1, n2.
 
 test('formatAgentSummary: truncates a long list of endpoints', () => {
   const listeners = Array.from({ length: 30 }, (_, i) => listener(`e${i}`))
-  expect(agentSummary(listeners, 'http://localhost:8001')).toContain('\n  and 10 more endpoints\n')
+  expect(formatAgentSummary(listeners, 'http://localhost:8001')).toContain(
+    '\n  and 10 more endpoints\n',
+  )
 })

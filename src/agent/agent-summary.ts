@@ -1,4 +1,4 @@
-import { shellWord } from '../std/shell-word.ts'
+import { shellQuote } from '../std/shell-quote.ts'
 import type { ListenerConfig } from './settings.ts'
 
 /** A listener as shown in the startup summary. */
@@ -26,49 +26,58 @@ const PROXY_PORT = '8000'
  *       my-endpoint → localhost:3000
  *         curl http://localhost:8000 -H 'x-piko-endpoint: my-endpoint'
  */
-export function agentSummary(listeners: readonly SummaryListener[], connectUrl: string): string {
+export function formatAgentSummary(
+  listeners: readonly SummaryListener[],
+  connectUrl: string,
+): string {
   const nodes = [...new Set(listeners.flatMap((listener) => listener.nodes))].sort()
   const shown = listeners.slice(0, SHOWN_MAX)
-  const rest = listeners.length - shown.length
+  const hiddenCount = listeners.length - shown.length
   return [
     '',
-    `${connectionText(listeners, nodes)}.`,
+    `${formatConnectionStatus(listeners, nodes)}.`,
     '',
-    ...shown.flatMap((listener) => listenerLines(listener, connectUrl)),
-    ...(rest > 0 ? [`  and ${rest} more endpoints`] : []),
+    ...shown.flatMap((listener) => formatListenerLines(listener, connectUrl)),
+    ...(hiddenCount > 0 ? [`  and ${hiddenCount} more endpoints`] : []),
     '',
     '',
   ].join('\n')
 }
 
-function connectionText(listeners: readonly SummaryListener[], nodes: readonly string[]): string {
+function formatConnectionStatus(
+  listeners: readonly SummaryListener[],
+  nodes: readonly string[],
+): string {
   if (!listeners.some(({ isConnected }) => isConnected)) return 'Not connected yet'
   // The Go Piko does not report node IDs.
   if (nodes.length === 0) return 'Connected'
   return `Connected to ${nodes.length === 1 ? 'node' : 'the nodes'} ${nodes.join(', ')}`
 }
 
-function listenerLines(listener: SummaryListener, connectUrl: string): string[] {
+function formatListenerLines(listener: SummaryListener, connectUrl: string): string[] {
   const { endpointId, addr } = listener.config
   const state = listener.isConnected ? '' : '   (not connected yet)'
-  return [`  ${endpointId} → ${serviceText(addr)}${state}`, `    ${accessOf(listener, connectUrl)}`]
+  return [
+    `  ${endpointId} → ${formatServiceAddress(addr)}${state}`,
+    `    ${formatAccessHint(listener, connectUrl)}`,
+  ]
 }
 
 /** Formats a service address for display. */
-export function serviceText(addr: string): string {
+export function formatServiceAddress(addr: string): string {
   if (addr === '') return 'the targets in its allowlist'
   return /^\d+$/.test(addr) ? `localhost:${addr}` : addr
 }
 
 /** Returns the URL or command that a client uses to reach the endpoint. */
-export function accessOf(
+export function formatAccessHint(
   { config, publicUrl }: Pick<SummaryListener, 'config' | 'publicUrl'>,
   connectUrl: string,
 ): string {
   const { endpointId, protocol, hosts } = config
-  if (protocol === 'tcp') return `piko forward tcp <port> ${shellWord(endpointId)}`
+  if (protocol === 'tcp') return `piko forward tcp <port> ${shellQuote(endpointId)}`
   if (protocol === 'network') {
-    return `piko forward tcp <port> ${shellWord(endpointId)} --target <host:port>`
+    return `piko forward tcp <port> ${shellQuote(endpointId)} --target <host:port>`
   }
   if (protocol === 'tls') {
     const host = hosts[0] ?? `${endpointId.toLowerCase()}.<domain of the nodes>`
@@ -78,10 +87,10 @@ export function accessOf(
     const [label] = new URL(publicUrl).hostname.split('.')
     if (label === endpointId.toLowerCase()) return publicUrl
   }
-  const url = publicUrl ?? proxyUrlOf(new URL(connectUrl))
-  return `curl ${url} -H ${shellWord(`x-piko-endpoint: ${endpointId}`)}`
+  const url = publicUrl ?? guessProxyUrl(new URL(connectUrl))
+  return `curl ${url} -H ${shellQuote(`x-piko-endpoint: ${endpointId}`)}`
 }
 
-function proxyUrlOf({ protocol: scheme, hostname, port }: URL): string {
+function guessProxyUrl({ protocol: scheme, hostname, port }: URL): string {
   return `${scheme}//${hostname}:${port === UPSTREAM_PORT ? PROXY_PORT : '<proxy port>'}`
 }

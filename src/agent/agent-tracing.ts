@@ -1,38 +1,43 @@
 import type { Logger } from '../log/logger.ts'
 import type { Metrics } from '../metrics/metrics.ts'
-import { collectorOf, sampleRateOf } from '../tracing/environment.ts'
+import { resolveCollector, resolveSampleRate } from '../tracing/environment.ts'
 import { Sampler, type SamplerOptions } from '../tracing/sampler.ts'
 import type { TracingConfig } from '../tracing/settings.ts'
-import { SpanExport } from '../tracing/span-export.ts'
-import { warnOfUnsupportedVariables } from '../tracing/unsupported-variables.ts'
+import { SpanExporter } from '../tracing/span-exporter.ts'
+import { warnAboutUnsupportedVariables } from '../tracing/unsupported-variables.ts'
 import type { AgentCollector } from './service/service-trace.ts'
 
 /** Tracing for an agent that exports spans directly to its own collector. */
 export class AgentTracing implements AgentCollector {
-  readonly spans: SpanExport
+  readonly spans: SpanExporter
   readonly sampler: Sampler
 
-  private constructor(config: TracingConfig, spans: SpanExport) {
+  private constructor(config: TracingConfig, spans: SpanExporter) {
     this.spans = spans
-    this.sampler = new Sampler(samplerOptions(config))
+    this.sampler = new Sampler(toSamplerOptions(config))
   }
 
   reload(config: TracingConfig): void {
-    this.sampler.configure(samplerOptions(config))
+    this.sampler.configure(toSamplerOptions(config))
   }
 
   /** Creates the agent's tracing. Returns undefined if no collector is configured. */
-  static configured(
+  static fromConfig(
     config: TracingConfig | undefined,
     { metrics, logger }: { readonly metrics: Metrics; readonly logger: Logger },
   ): AgentTracing | undefined {
     if (config === undefined) return undefined
-    warnOfUnsupportedVariables(config, logger.child('tracing'))
-    const collector = collectorOf(config)
+    warnAboutUnsupportedVariables(config, logger.child('tracing'))
+    const collector = resolveCollector(config)
     if (collector === undefined) return undefined
     metrics.withExemplars()
     const resource = { 'service.name': 'piko-agent' }
-    const spans = new SpanExport({ collector, resource, metrics, logger: logger.child('tracing') })
+    const spans = new SpanExporter({
+      collector,
+      resource,
+      metrics,
+      logger: logger.child('tracing'),
+    })
     return new AgentTracing(config, spans)
   }
 }
@@ -41,6 +46,6 @@ export class AgentTracing implements AgentCollector {
  * Nodes make the sampling decision for their requests. No other sender is known, so none is
  * trusted.
  */
-function samplerOptions(config: TracingConfig): SamplerOptions {
-  return { sampleRate: sampleRateOf(config), trusted: [] }
+function toSamplerOptions(config: TracingConfig): SamplerOptions {
+  return { sampleRate: resolveSampleRate(config), trusted: [] }
 }

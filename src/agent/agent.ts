@@ -11,10 +11,10 @@ import { Metrics } from '../metrics/metrics.ts'
 import { metricsServer } from '../metrics/metrics-server.ts'
 import { RequestMetrics } from '../metrics/request-metrics.ts'
 import type { LocalServer } from '../net/edge/local-server.ts'
-import { adviceField } from '../sdk/connect/connect-advice.ts'
+import { toAdviceField } from '../sdk/connect/connect-advice.ts'
 import type { EnrolledAgent } from '../sdk/enrollment/enrolled-agent.ts'
 import { DialQueue } from '../sdk/tunnels/dial-queue.ts'
-import { listenerAnnouncement } from '../sdk/tunnels/listener-announcement.ts'
+import { buildAnnouncementHeaders } from '../sdk/tunnels/listener-announcement.ts'
 import { NodeWait } from '../sdk/tunnels/node-wait.ts'
 import { ClientTlsFiles } from '../net/tls/client-tls-files.ts'
 import { MuxShared } from '../mux/mux-connection.ts'
@@ -30,27 +30,27 @@ import type {
   TcpListenerConfig,
 } from './settings.ts'
 import { AgentMetrics } from './agent-metrics.ts'
-import type { OtherAgents } from './agent-document.ts'
+import type { AgentWorkers } from './agent-document.ts'
 import { AgentPage } from './agent-page.ts'
-import { agentSummary } from './agent-summary.ts'
+import { formatAgentSummary } from './agent-summary.ts'
 import { AgentTracing } from './agent-tracing.ts'
 import type { ConnectionListenerOptions } from './connection-listener.ts'
-import { enrolledAgentOf } from './enrollment-settings.ts'
+import { createEnrolledAgent } from './enrollment-settings.ts'
 import { HttpListener } from './http-listener.ts'
 import { ListenerSet } from './listener-set.ts'
 import type { AgentListener, AgentListenerHandler } from './listener-set.ts'
 import { NetworkResolvers } from './network/network-dialer.ts'
 import { NetworkListener } from './network/network-listener.ts'
 import { RequestHistory } from './request-history.ts'
-import { rewriteSettings } from './rewrite-settings.ts'
+import { toRewriteSettings } from './rewrite-settings.ts'
 import { parseServiceAddress } from './service/service-address.ts'
 import type { ServiceAddress } from './service/service-address.ts'
 import { TcpListener } from './tcp-listener.ts'
 
 /** How long the startup summary waits for listeners to connect. */
-const SUMMARY_MAX_MS = 5_000
+const SUMMARY_WAIT_MAX_MS = 5_000
 /** How long the startup summary waits for a listener's additional tunnels to open in a cluster. */
-const FURTHER_TUNNELS_MS = 300
+const EXTRA_TUNNELS_WAIT_MS = 300
 const UNREF = { ref: false }
 const TCP_FEATURES = ['connection-per-stream', 'confirms-connections'] as const
 const HTTP_FEATURES = ['connection-id', 'returns-spans', 'reset-codes', 'late-trailers'] as const
@@ -64,7 +64,7 @@ export interface AgentOptions {
   /** Index of this process among the agent's processes. 0 is the primary, which binds the port. */
   readonly workerIndex?: number
   /** The agent's worker processes, which the status page queries. */
-  readonly others?: OtherAgents
+  readonly workers?: AgentWorkers
 }
 
 /**
@@ -75,7 +75,7 @@ export interface AgentOptions {
 export class Agent implements Reloadable<AgentConfig> {
   private config: AgentConfig
   private readonly logger: Logger
-  private readonly runtime = new MuxShared(YoungGenerationGc.collected())
+  private readonly runtime = new MuxShared(YoungGenerationGc.enable())
   private readonly nodeWait = new NodeWait()
   private readonly dials = new DialQueue()
   readonly metrics = new Metrics().withProcessMetrics()
@@ -85,7 +85,7 @@ export class Agent implements Reloadable<AgentConfig> {
   private readonly history: RequestHistory | undefined
   /** The status page on the metrics port. Undefined if disabled. */
   readonly page: AgentPage | undefined
-  private readonly isFirst: boolean
+  private readonly isPrimary: boolean
   private readonly metricsServer: LocalServer
   /** TLS settings for the connection to Piko. */
   private readonly tls: ClientTlsFiles
@@ -96,7 +96,7 @@ export class Agent implements Reloadable<AgentConfig> {
   private readonly resolvers: NetworkResolvers
   private readonly listeners: ListenerSet
   private readonly tunnelMetrics: AgentMetrics
-  private isLeaving = false
+  private isShuttingDown = false
   private fail: (error: AgentRefusedError) => void = () => {}
   /** Resolves when the server has rejected every listener. */
   readonly failed = new Promise<AgentRefusedError>((resolve) => {
@@ -104,16 +104,16 @@ export class Agent implements Reloadable<AgentConfig> {
   })
 
   constructor(config: AgentConfig, logger: Logger, options: AgentOptions = {}) {
-    const { workerIndex = 0, others } = options
+    const { workerIndex = 0, workers } = options
     this.config = config
-    this.isFirst = workerIndex === 0
+    this.isPrimary = workerIndex === 0
     this.logger = logger
     this.metrics.withLog(logger)
     this.tls = new ClientTlsFiles(config.connect.tls, 'connect: tls', logger.child('tls'))
-    const toPiko = { tls: () => this.tls.current, signal: this.stopped.signal }
-    this.enrolled = config.stateDir === '' ? undefined : enrolledAgentOf(config, toPiko)
+    const connectOptions = { tls: () => this.tls.current, signal: this.stopped.signal }
+    this.enrolled = config.stateDir === '' ? undefined : createEnrolledAgent(config, connectOptions)
     const { metrics } = this
-    this.tracing = AgentTracing.configured(config.tracing, { metrics, logger })
+    this.tracing = AgentTracing.fromConfig(config.tracing, { metrics, logger })
     this.resolvers = new NetworkResolvers(logger.child('listener'))
     this.listeners = new ListenerSet({
       create: (listener, handler) => this.createListener(listener, handler),
@@ -121,17 +121,17 @@ export class Agent implements Reloadable<AgentConfig> {
       graceMs: () => this.config.gracePeriodMs,
       allRefused: () => this.allRefused(),
     })
-    this.tunnelMetrics = new AgentMetrics(this.metrics, () => this.listeners.measured)
+    this.tunnelMetrics = new AgentMetrics(this.metrics, () => this.listeners.active)
     const { enabled, ui, bindAddr } = config.server
     this.history =
       enabled && ui && isLoopback(bindAddr.host) ? new RequestHistory(workerIndex) : undefined
-    this.page = this.history && this.createPage(this.history, others)
+    this.page = this.history && this.createPage(this.history, workers)
     this.metricsServer = metricsServer(this.metrics, () => this.isReady, this.page)
   }
 
   /** True if every listener has a tunnel and the agent is not shutting down. */
   get isReady(): boolean {
-    return !this.isLeaving && this.listeners.areConnected
+    return !this.isShuttingDown && this.listeners.areConnected
   }
 
   /** Number of requests and connections in flight. */
@@ -142,7 +142,7 @@ export class Agent implements Reloadable<AgentConfig> {
   /** Connects the listeners. Rejects with a ListenError if the metrics port is in use. */
   async start(): Promise<void> {
     const { server } = this.config
-    if (server.enabled && this.isFirst) {
+    if (server.enabled && this.isPrimary) {
       const address = await this.metricsServer.listen(server.bindAddr)
       this.logger.info('serving metrics', {
         port: address.port,
@@ -157,10 +157,10 @@ export class Agent implements Reloadable<AgentConfig> {
    * Returns the startup summary for a terminal, once all listeners connect or the wait times out.
    */
   async summary(): Promise<string> {
-    await Promise.race([this.listeners.settled(), wait(SUMMARY_MAX_MS, undefined, UNREF)])
+    await Promise.race([this.listeners.settled(), wait(SUMMARY_WAIT_MAX_MS, undefined, UNREF)])
     // Only each listener's first tunnel is open so far. Wait for the rest, to list their nodes too.
-    await wait(FURTHER_TUNNELS_MS, undefined, UNREF)
-    return agentSummary(this.listeners.summary, this.config.connect.url)
+    await wait(EXTRA_TUNNELS_WAIT_MS, undefined, UNREF)
+    return formatAgentSummary(this.listeners.summary, this.config.connect.url)
   }
 
   /** Applies the settings that can change at run time (those marked `reload`). */
@@ -174,34 +174,34 @@ export class Agent implements Reloadable<AgentConfig> {
 
   /** Shuts down gracefully. Requests still in flight after the grace period are aborted. */
   async shutdown(): Promise<void> {
-    this.say('agent leaving')
-    this.isLeaving = true
+    this.logLifecycle('agent leaving')
+    this.isShuttingDown = true
     const { gracePeriodMs } = this.config
-    const cut = setTimeout(() => this.cut(), gracePeriodMs)
+    const graceTimer = setTimeout(() => this.cut(), gracePeriodMs)
     const deadlineMs = performance.now() + gracePeriodMs
     const progress = new DrainProgress(this.logger, deadlineMs, () => ({
       requests: this.exchangeCount,
     }))
     await this.listeners.drain()
-    clearTimeout(cut)
+    clearTimeout(graceTimer)
     progress.stop()
     this.listeners.close()
     this.resolvers.close()
     this.stopped.abort()
     await this.tracing?.spans.close()
     await this.metricsServer.close()
-    this.say('agent stopped')
+    this.logLifecycle('agent stopped')
   }
 
   /** Logs an agent-wide event: at info level in the primary process, at debug level in workers. */
-  private say(message: string): void {
-    this.logger[this.isFirst ? 'info' : 'debug'](message)
+  private logLifecycle(message: string): void {
+    this.logger[this.isPrimary ? 'info' : 'debug'](message)
   }
 
-  private createPage(history: RequestHistory, others: OtherAgents | undefined): AgentPage {
-    const listeners = () => this.listeners.measured
+  private createPage(history: RequestHistory, workers: AgentWorkers | undefined): AgentPage {
+    const listeners = () => this.listeners.active
     const connectUrl = this.config.connect.url
-    return new AgentPage({ files: builtPages().agent, listeners, history, connectUrl, others })
+    return new AgentPage({ files: builtPages().agent, listeners, history, connectUrl, workers })
   }
 
   private cut(): void {
@@ -215,7 +215,7 @@ export class Agent implements Reloadable<AgentConfig> {
     if (config.protocol === 'network') {
       const options = this.connectionOptions(config, handler, ['dials-targets', 'network-services'])
       // Require node support. An older node would let the client's first bytes choose the target.
-      const tunnel = { ...options.tunnel, needs: 'targets' } as const
+      const tunnel = { ...options.tunnel, requiredFeature: 'targets' } as const
       return new NetworkListener({ ...options, tunnel }, config, this.resolvers)
     }
     const service = parseServiceAddress(config.addr)
@@ -250,7 +250,7 @@ export class Agent implements Reloadable<AgentConfig> {
       counters: this.connections.scope(config.endpointId),
       accessLog: config.accessLog,
       accessLogger: this.logger.child('proxy.tcp.access'),
-      reconnects: this.tunnelMetrics.reconnectsOf(config.endpointId),
+      reconnects: this.tunnelMetrics.getReconnectCounter(config.endpointId),
       logger: this.logger.child('listener'),
       connected: () => handler.connected(),
       refused: () => handler.refused(),
@@ -263,14 +263,14 @@ export class Agent implements Reloadable<AgentConfig> {
     handler: AgentListenerHandler,
   ): HttpListener {
     const { idleConnTimeoutMs, keepAliveTimeoutMs, maxIdleConns, ...client } = config.httpClient
-    const place = `listener: ${config.endpointId}: tls`
-    const tls = new ClientTlsFiles(config.tls, place, this.logger.child('tls'))
+    const settingPath = `listener: ${config.endpointId}: tls`
+    const tls = new ClientTlsFiles(config.tls, settingPath, this.logger.child('tls'))
     return new HttpListener({
       tunnel: this.tunnelOptions(config, handler.listenerId, HTTP_FEATURES),
       service,
       serviceTls: () => tls.current,
       timeoutMs: config.timeoutMs,
-      rewrite: rewriteSettings(config),
+      rewrite: toRewriteSettings(config),
       healthPath: config.health.path,
       pool: {
         idleMax: maxIdleConns === -1 ? Number.POSITIVE_INFINITY : maxIdleConns,
@@ -290,7 +290,7 @@ export class Agent implements Reloadable<AgentConfig> {
         config.accessLog,
       ),
       history: this.history,
-      reconnects: this.tunnelMetrics.reconnectsOf(config.endpointId),
+      reconnects: this.tunnelMetrics.getReconnectCounter(config.endpointId),
       connected: () => handler.connected(),
       refused: () => handler.refused(),
     })
@@ -317,16 +317,16 @@ export class Agent implements Reloadable<AgentConfig> {
       logger: this.logger.child('listener'),
       token: this.enrolled?.enrollment ?? (() => this.config.connect.token.reveal()),
       hasTokenFile: this.config.connect.tokenFile !== '',
-      adviceOn: (reason: PikoError) => this.adviceOn(reason, endpointId),
+      getAdvice: (reason: PikoError) => this.getAdviceField(reason, endpointId),
       windowBytesMax: maxWindowSize,
       outageTimeoutMs,
-      announcement: listenerAnnouncement({
+      announcement: buildAnnouncementHeaders({
         outageTimeoutMs,
         listenerId,
         name: name === '' ? undefined : name,
         features,
         affinity: parseAffinityMode(affinity),
-        share: { weight, priority },
+        balancing: { weight, priority },
         labels: new Map(labels),
         timeoutMs: listener.protocol === 'http' ? listener.timeoutMs : undefined,
       }),
@@ -334,14 +334,14 @@ export class Agent implements Reloadable<AgentConfig> {
     }
   }
 
-  private adviceOn(reason: PikoError, endpointId: string) {
+  private getAdviceField(reason: PikoError, endpointId: string) {
     const { token, tenantId } = this.config.connect
     const { enrolled } = this
-    const held = {
+    const credentials = {
       token: enrolled?.lastToken ?? token.reveal(),
       isEnrolled: enrolled !== undefined,
     }
-    return adviceField(reason, { ...held, tenantId, endpointId })
+    return toAdviceField(reason, { ...credentials, tenantId, endpointId })
   }
 
   private allRefused(): void {

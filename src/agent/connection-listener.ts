@@ -4,7 +4,7 @@ import type { TunnelGroupHandler, TunnelGroupOptions } from '../sdk/tunnels/tunn
 import type { Logger, LogLevel } from '../log/logger.ts'
 import type { ConnectionCounters, CountedConnection } from '../metrics/connection-metrics.ts'
 import type { Counter } from '../metrics/counter.ts'
-import { DisappearedClients } from '../net/socket/disappeared-clients.ts'
+import { AbandonedConnections } from '../net/socket/abandoned-connections.ts'
 import { formatSocketAddress, type SocketAddress } from '../net/socket/socket-dialer.ts'
 import { TcpConnection, type TcpConnectionOptions } from '../net/socket/tcp-connection.ts'
 import { formatDuration } from '../std/duration.ts'
@@ -28,18 +28,18 @@ export interface ConnectionListenerOptions {
 }
 
 /** The destination of one connection, and how to report its failure. */
-interface Way extends Omit<TcpConnectionOptions, 'timeoutMs' | 'closed'> {
+interface ConnectionRoute extends Omit<TcpConnectionOptions, 'timeoutMs' | 'closed'> {
   readonly unreachable: (reason: string) => void
   /** Extra fields to add to every log line about the connection. */
-  readonly about?: LogFields
+  readonly logFields?: LogFields
 }
 
 /** Base class for TCP and network listeners. Manages their tunnels and TCP connections. */
 export abstract class ConnectionListener implements TunnelGroupHandler {
   protected readonly options: ConnectionListenerOptions
   readonly tunnels: TunnelGroup
-  private readonly connections = new DisappearedClients<TcpConnection>()
-  private idle: (() => void) | undefined
+  private readonly connections = new AbandonedConnections<TcpConnection>()
+  private onIdle: (() => void) | undefined
 
   constructor(options: ConnectionListenerOptions) {
     this.options = options
@@ -61,7 +61,7 @@ export abstract class ConnectionListener implements TunnelGroupHandler {
     const drained = this.tunnels.drain()
     if (this.exchangeCount > 0) {
       await new Promise<void>((resolve) => {
-        this.idle = resolve
+        this.onIdle = resolve
       })
     }
     await drained
@@ -92,17 +92,20 @@ export abstract class ConnectionListener implements TunnelGroupHandler {
     this.options.refused()
   }
 
-  protected carry(stream: Stream, { unreachable, about = {}, ...way }: Way): TcpConnection {
+  protected proxyStream(
+    stream: Stream,
+    { unreachable, logFields = {}, ...route }: ConnectionRoute,
+  ): TcpConnection {
     const startedMs = performance.now()
     const connection = new TcpConnection(stream, {
-      ...way,
+      ...route,
       timeoutMs: this.options.timeoutMs,
       closed: (closed, failure) => {
         if (failure?.cause === 'service_unreachable') unreachable(failure.reason)
-        if (failure !== undefined) this.logFailure(failure, way.service, about)
+        if (failure !== undefined) this.logFailure(failure, route.service, logFields)
         this.connections.remove(closed)
-        this.countClosed(closed, startedMs, about)
-        this.exchangeEnded()
+        this.recordClosed(closed, startedMs, logFields)
+        this.notifyIfIdle()
       },
     })
     this.connections.add(connection)
@@ -110,24 +113,32 @@ export abstract class ConnectionListener implements TunnelGroupHandler {
     return connection
   }
 
-  protected exchangeEnded(): void {
-    if (this.exchangeCount === 0) this.idle?.()
+  protected notifyIfIdle(): void {
+    if (this.exchangeCount === 0) this.onIdle?.()
   }
 
-  protected countClosed(connection: CountedConnection, startedMs: number, about: LogFields): void {
+  protected recordClosed(
+    connection: CountedConnection,
+    startedMs: number,
+    logFields: LogFields,
+  ): void {
     this.options.counters.closed(connection)
     this.logAccess('connection closed', {
-      ...about,
+      ...logFields,
       'received-bytes': connection.fromClientBytes,
       'sent-bytes': connection.toClientBytes,
       duration: formatDuration(Math.round(performance.now() - startedMs)),
     })
   }
 
-  protected logFailure(failure: ServiceFailure, service: SocketAddress, about: LogFields): void {
+  protected logFailure(
+    failure: ServiceFailure,
+    service: SocketAddress,
+    logFields: LogFields,
+  ): void {
     const { cause, reason } = failure
     const message = cause === 'service_unreachable' ? 'service unreachable' : 'service failed'
-    this.warn(message, { ...about, addr: formatSocketAddress(service), reason })
+    this.warn(message, { ...logFields, addr: formatSocketAddress(service), reason })
   }
 
   protected warn(message: string, fields: LogFields): void {

@@ -1,6 +1,6 @@
 import { AGENT_NAME_RULE, isAgentName } from '../protocol/enrollment.ts'
 import { PikoError } from '../sdk/connect/piko-error.ts'
-import { hasIdentityKey } from '../sdk/enrollment/agent-folder.ts'
+import { hasIdentityKey } from '../sdk/enrollment/state-dir.ts'
 import { EnrolledAgent } from '../sdk/enrollment/enrolled-agent.ts'
 import { orFile } from '../config/schema/file-fields.ts'
 import type { SecretText } from '../config/schema/secret-text.ts'
@@ -10,14 +10,15 @@ import type { ClientTls } from '../net/tls/client-tls.ts'
 
 /** Defines the join key settings. If `basic` is true, they appear in the command's short help. */
 export function joinKeyFields(basic: boolean) {
-  const help = 'Join key to enroll with, instead of a token. Not needed once the agent has enrolled.'
-  const ofEnvironment = { variable: 'PIKO_JOIN_KEY', sentTo: 'PIKO_URL' }
-  return orFile('joinKey', bearerToken({ basic, ...ofEnvironment, help, mayBeWiped: true }))
+  const help =
+    'Join key to enroll with, instead of a token. Not needed once the agent has enrolled.'
+  const envOptions = { variable: 'PIKO_JOIN_KEY', sentTo: 'PIKO_URL' }
+  return orFile('joinKey', bearerToken({ basic, ...envOptions, help, mayBeWiped: true }))
 }
 
 export const STATE_DIR_HELP =
   "Directory that stores an enrolled agent's private key and name. It must persist across " +
-    'restarts.'
+  'restarts.'
 
 /** Enrollment settings. The agent enrolls only if `stateDir` is set. */
 export interface EnrollmentSettings {
@@ -33,36 +34,39 @@ export interface EnrollmentSettings {
   }
 }
 
-export function* enrollmentMistakes({
+export function* validateEnrollment({
   stateDir,
   connect,
 }: EnrollmentSettings): Iterable<Diagnostic> {
   const { name, joinKey, joinKeyFile, token } = connect
   if (stateDir === '') {
     if (!joinKey.isSet && joinKeyFile === '') return
-    yield { at: 'connect', text: 'connect.join_key requires state_dir, where the private key is stored' }
+    yield {
+      at: 'connect',
+      text: 'connect.join_key requires state_dir, where the private key is stored',
+    }
   } else if (token?.isSet === true) {
-    const advice = 'remove either connect.token (PIKO_TOKEN) or state_dir'
-    yield { at: 'connect', text: `an enrolled agent obtains its own tokens: ${advice}` }
+    const hint = 'remove either connect.token (PIKO_TOKEN) or state_dir'
+    yield { at: 'connect', text: `an enrolled agent obtains its own tokens: ${hint}` }
   } else if (name !== '' && !isAgentName(name)) {
     yield { at: 'connect', text: `connect.name of an enrolled agent must have ${AGENT_NAME_RULE}` }
   }
 }
 
 /** For `piko config check`: the join key file may be missing only if the agent has enrolled. */
-export function* missingJoinKey({ stateDir, connect }: EnrollmentSettings): Iterable<Diagnostic> {
+export function* checkJoinKeyFile({ stateDir, connect }: EnrollmentSettings): Iterable<Diagnostic> {
   if (connect.joinKeyFile === '' || connect.joinKey.isSet || hasIdentityKey(stateDir)) return
   const text = 'connect.join_key_file contains no join key, and the agent has not enrolled yet'
   yield { at: 'connect', text }
 }
 
 /** Creates the enrolled agent, loading or generating its key pair. Throws a PikoError. */
-export function enrolledAgentOf(
+export function createEnrolledAgent(
   { stateDir, connect }: EnrollmentSettings,
   { tls, signal }: { readonly tls: () => ClientTls; readonly signal?: AbortSignal },
 ): EnrolledAgent {
   const { url, name, joinKey, timeoutMs, proxyUrl } = connect
-  if ([...missingJoinKey({ stateDir, connect })].length > 0) {
+  if ([...checkJoinKeyFile({ stateDir, connect })].length > 0) {
     const text = `${connect.joinKeyFile} is missing or has no key: enroll with a join key first`
     throw new PikoError('invalid-option', text)
   }

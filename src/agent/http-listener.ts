@@ -7,22 +7,29 @@ import type { Counter } from '../metrics/counter.ts'
 import type { RequestCounters } from '../metrics/request-metrics.ts'
 import type { ClientTls } from '../net/tls/client-tls.ts'
 import { CLIENT_CLOSED } from '../net/http/local-reply.ts'
-import { HeadRewrite, type HeadRewriteSettings, ownHost } from '../net/http/head-rewrite.ts'
+import {
+  HeadRewrite,
+  type HeadRewriteSettings,
+  formatServiceHost,
+} from '../net/http/head-rewrite.ts'
 import { HandshakeQueue } from '../net/pool/handshake-queue.ts'
 import { HealthCheck } from '../net/pool/health-check.ts'
 import { Http1Offer } from '../net/pool/http1-offer.ts'
-import { askOverHttp2 } from '../net/pool/http2-status.ts'
+import { probeHttp2 } from '../net/pool/http2-status.ts'
 import { SocketPool } from '../net/pool/socket-pool.ts'
 import type { SocketPoolOptions } from '../net/pool/socket-pool.ts'
 import { InFlightSet } from '../net/loop/in-flight-set.ts'
-import { DisappearedClients, type ClientConnection } from '../net/socket/disappeared-clients.ts'
+import {
+  AbandonedConnections,
+  type TrackedConnection,
+} from '../net/socket/abandoned-connections.ts'
 import { SocketDialer } from '../net/socket/socket-dialer.ts'
 import { TlsDialer } from '../net/tls/tls-dialer.ts'
-import { isHostLabel, NO_HOST_LABEL } from '../std/host-label.ts'
+import { isHostLabel, INVALID_HOST_LABEL_WARNING } from '../std/host-label.ts'
 import { RepeatFilter } from '../std/repeat-filter.ts'
-import { fieldValue, requestHeadBytes } from '../http/fields.ts'
+import { headerValue, requestHeadBytes } from '../http/headers.ts'
 import type { ServiceFailure } from '../protocol/service-failure.ts'
-import { wantsUpgrade } from '../http/hop-by-hop.ts'
+import { getUpgradeProtocols } from '../http/hop-by-hop.ts'
 import type { Stream } from '../yamux/session.ts'
 import { BodyCopy, type RequestHistory } from './request-history.ts'
 import { HOST_HINT, HostHint } from './service/host-hint.ts'
@@ -34,7 +41,7 @@ import { HEAD_BYTES_MAX, ServiceExchange } from './service/service-exchange.ts'
 import { type AgentCollector, ServiceTracer } from './service/service-trace.ts'
 
 /** Minimum interval between log lines for the same service failure. */
-const SAME_FAILURE_MS = 60_000
+const FAILURE_LOG_INTERVAL_MS = 60_000
 
 export interface HttpListenerOptions {
   readonly tunnel: TunnelGroupOptions
@@ -70,45 +77,47 @@ export class HttpListener implements TunnelGroupHandler {
   readonly tunnels: TunnelGroup
   readonly service: ServiceHealth
   private readonly pool: SocketPool
-  private readonly reasons: FailureReasons
+  private readonly failureReasons: FailureReasons
   private readonly rewrite: HeadRewrite | undefined
-  private readonly check: HealthCheck | undefined
+  private readonly healthCheck: HealthCheck | undefined
   private readonly hostHint: HostHint | undefined
   private readonly tracer: ServiceTracer
   private readonly offer: Http1Offer | undefined
   private readonly http2: Http2Pools | undefined
   private readonly exchanges = new InFlightSet<ServiceExchange>()
-  private readonly upgraded = new DisappearedClients<ClientConnection>()
-  private idle: (() => void) | undefined
-  private readonly loggedFailures = new RepeatFilter(SAME_FAILURE_MS)
+  private readonly upgraded = new AbandonedConnections<TrackedConnection>()
+  private onIdle: (() => void) | undefined
+  private readonly loggedFailures = new RepeatFilter(FAILURE_LOG_INTERVAL_MS)
 
   constructor(options: HttpListenerOptions) {
     this.options = options
     const { collector, service, serviceTls, http2, tunnel } = options
     this.tracer = new ServiceTracer({ collector, service, endpointId: tunnel.endpointId })
-    const connections = {
+    const connectionOptions = {
       address: service,
       tls: service.tls ? serviceTls : undefined,
       handshakes: service.tls ? new HandshakeQueue() : undefined,
       ...options.pool,
     }
     const http1 = (socket: Socket): void => this.pool.adopt(socket)
-    const hasChoice = http2 === 'auto' && service.tls
-    const offer = hasChoice ? new Http1Offer({ ...connections, tls: serviceTls, http1 }) : undefined
+    const usesAlpn = http2 === 'auto' && service.tls
+    const offer = usesAlpn
+      ? new Http1Offer({ ...connectionOptions, tls: serviceTls, http1 })
+      : undefined
     this.offer = offer
-    this.pool = new SocketPool({ ...connections, turn: tunnel.runtime.turn, offer })
+    this.pool = new SocketPool({ ...connectionOptions, flusher: tunnel.runtime.turn, offer })
     const mayBeHttp2 = http2 === 'on' || (http2 === 'auto' && (service.tls || service.h2c))
     this.http2 = mayBeHttp2
-      ? new Http2Pools({ ...connections, headBytesMax: HEAD_BYTES_MAX, http1, offer })
+      ? new Http2Pools({ ...connectionOptions, headBytesMax: HEAD_BYTES_MAX, http1, offer })
       : undefined
     const hasCertificate = service.tls && serviceTls().hasCertificate
-    this.reasons = new FailureReasons(service, hasCertificate)
-    const host = ownHost(service, service.tls)
+    this.failureReasons = new FailureReasons(service, hasCertificate)
+    const host = formatServiceHost(service, service.tls)
     const { logger } = tunnel
     this.rewrite = HeadRewrite.of(options.rewrite, { host, basePath: service.basePath, logger })
     this.hostHint = options.rewrite.hostHeader === 'preserve' ? new HostHint(host) : undefined
-    this.check = serviceCheck(options, this.rewrite)
-    this.service = new ServiceHealth({ ...connections, check: this.check })
+    this.healthCheck = createHealthCheck(options, this.rewrite)
+    this.service = new ServiceHealth({ ...connectionOptions, check: this.healthCheck })
     this.tunnels = new TunnelGroup(tunnel, this)
   }
 
@@ -119,8 +128,9 @@ export class HttpListener implements TunnelGroupHandler {
 
   start(): void {
     const { endpointId, logger } = this.options.tunnel
-    if (!isHostLabel(endpointId)) logger?.warn(NO_HOST_LABEL, { 'endpoint-id': endpointId })
-    this.check?.start()
+    if (!isHostLabel(endpointId))
+      logger?.warn(INVALID_HOST_LABEL_WARNING, { 'endpoint-id': endpointId })
+    this.healthCheck?.start()
     this.tunnels.start()
   }
 
@@ -130,7 +140,7 @@ export class HttpListener implements TunnelGroupHandler {
     const drained = this.tunnels.drain()
     if (this.exchanges.size > 0) {
       await new Promise<void>((resolve) => {
-        this.idle = resolve
+        this.onIdle = resolve
       })
     }
     await drained
@@ -145,7 +155,7 @@ export class HttpListener implements TunnelGroupHandler {
     this.offer?.close()
     this.http2?.close()
     this.service.stop()
-    this.check?.stop()
+    this.healthCheck?.stop()
   }
 
   // Tunnel events.
@@ -161,17 +171,17 @@ export class HttpListener implements TunnelGroupHandler {
       basePath: this.options.service.basePath,
       timeoutMs: this.options.timeoutMs,
       headBytesMax: HEAD_BYTES_MAX,
-      reasons: this.reasons,
+      reasons: this.failureReasons,
       rewrite: this.rewrite,
-      check: this.check,
-      failed: (failure) => this.serviceFailed(failure),
+      healthCheck: this.healthCheck,
+      failed: (failure) => this.onServiceFailure(failure),
       tracer: this.tracer,
       connections: this.upgraded,
       bodyCopy,
       closed: (closed) => {
         const durationMs = performance.now() - startedMs
         this.closed(closed, durationMs)
-        this.remember(closed, { durationMs, bodyCopy })
+        this.addToHistory(closed, { durationMs, bodyCopy })
       },
     })
     this.exchanges.add(exchange)
@@ -192,11 +202,11 @@ export class HttpListener implements TunnelGroupHandler {
   }
 
   /** Logs each failure reason at most once a minute, since every request may fail the same way. */
-  private serviceFailed({ cause, reason }: ServiceFailure): void {
+  private onServiceFailure({ cause, reason }: ServiceFailure): void {
     // The health check has already logged this failure.
-    if (reason === this.check?.failure) return
+    if (reason === this.healthCheck?.failure) return
     const isUnreachable = cause === 'service_unreachable'
-    if (isUnreachable) this.service.unreachable()
+    if (isUnreachable) this.service.markDown()
     if (!this.loggedFailures.isNew(reason, performance.now())) return
     const { endpointId, logger } = this.options.tunnel
     const message = isUnreachable ? 'service unreachable' : 'service failed'
@@ -208,22 +218,22 @@ export class HttpListener implements TunnelGroupHandler {
     const { trace, status } = exchange.response
     trace?.ended({ status, error: exchange.reason })
     if (exchange.isNotice) this.options.counters.withdrawn()
-    else this.account(exchange, durationMs)
-    if (this.exchanges.size === 0) this.idle?.()
+    else this.recordMetricsAndLog(exchange, durationMs)
+    if (this.exchanges.size === 0) this.onIdle?.()
   }
 
-  private account(exchange: ServiceExchange, durationMs: number): void {
+  private recordMetricsAndLog(exchange: ServiceExchange, durationMs: number): void {
     const { request, response } = exchange
     const { counters, accessLog } = this.options
-    const { fields, byteCount: responseBytes } = response
+    const { headers, byteCount: responseBytes } = response
     // The node cancelled the request before the response began.
-    const isWithdrawn = response.status === 0
-    if (!isWithdrawn && exchange.reason === undefined) this.responded(exchange)
-    const status = isWithdrawn ? CLIENT_CLOSED.status : response.status
-    const reason = exchange.reason ?? (isWithdrawn ? CLIENT_CLOSED.reason : undefined)
+    const isCancelled = response.status === 0
+    if (!isCancelled && exchange.reason === undefined) this.onServiceResponse(exchange)
+    const status = isCancelled ? CLIENT_CLOSED.status : response.status
+    const reason = exchange.reason ?? (isCancelled ? CLIENT_CLOSED.reason : undefined)
     const method = request?.method ?? ''
     const headBytes =
-      request === undefined ? 0 : requestHeadBytes(method, request.target, request.fields)
+      request === undefined ? 0 : requestHeadBytes(method, request.target, request.headers)
     const requestBytes = headBytes + exchange.requestBytes
     const traceId = response.trace?.traceId
     counters.finished({ method, status, durationMs, requestBytes, responseBytes, traceId })
@@ -231,13 +241,13 @@ export class HttpListener implements TunnelGroupHandler {
     accessLog.write({
       proto: `HTTP/1.${request.minorVersion}`,
       method,
-      host: fieldValue(request.fields, 'host') ?? '',
+      host: headerValue(request.headers, 'host') ?? '',
       target: request.target,
       requestBytes,
       responseBytes,
-      requestId: fieldValue(request.fields, 'x-request-id'),
-      requestFields: request.fields,
-      responseFields: fields,
+      requestId: headerValue(request.headers, 'x-request-id'),
+      requestFields: request.headers,
+      responseHeaders: headers,
       status,
       durationMs,
       reason,
@@ -246,54 +256,54 @@ export class HttpListener implements TunnelGroupHandler {
   }
 
   /** Handles a response that came from the service, rather than one the agent generated. */
-  private responded({ request, response: { status } }: ServiceExchange): void {
-    this.service.reached()
-    if (request === undefined || this.hostHint?.isDue(status, request.fields) !== true) return
+  private onServiceResponse({ request, response: { status } }: ServiceExchange): void {
+    this.service.markUp()
+    if (request === undefined || this.hostHint?.shouldWarn(status, request.headers) !== true) return
     const { endpointId, logger } = this.options.tunnel
-    const host = fieldValue(request.fields, 'host')
+    const host = headerValue(request.headers, 'host')
     logger?.warn(HOST_HINT, { 'endpoint-id': endpointId, status, host })
   }
 
-  private remember(
+  private addToHistory(
     { request, response, reason }: ServiceExchange,
     { durationMs, bodyCopy }: { durationMs: number; bodyCopy: BodyCopy | undefined },
   ): void {
     if (request === undefined || bodyCopy === undefined) return
     const { service, serviceTls, tunnel, history } = this.options
-    const isWithdrawn = response.status === 0
+    const isCancelled = response.status === 0
     history?.add({
       endpointId: tunnel.endpointId,
       destination: { service, serviceTls, rewrite: this.rewrite },
       timeMs: Date.now() - durationMs,
       method: request.method,
       target: request.target,
-      fields: request.fields,
-      body: bodyCopy.whole,
-      isUpgrade: wantsUpgrade(request.fields) !== undefined,
-      status: isWithdrawn ? CLIENT_CLOSED.status : response.status,
-      responseFields: response.fields,
+      headers: request.headers,
+      body: bodyCopy.body,
+      isUpgrade: getUpgradeProtocols(request.headers) !== undefined,
+      status: isCancelled ? CLIENT_CLOSED.status : response.status,
+      responseHeaders: response.headers,
       responseBytes: response.byteCount,
       durationMs,
-      reason: reason ?? (isWithdrawn ? CLIENT_CLOSED.reason : undefined),
+      reason: reason ?? (isCancelled ? CLIENT_CLOSED.reason : undefined),
       repeats: undefined,
     })
   }
 }
 
 /** Creates a listener's HTTP health check, which connects to the service just as requests do. */
-function serviceCheck(
+function createHealthCheck(
   { service, serviceTls, http2, healthPath, tunnel }: HttpListenerOptions,
   rewrite: HeadRewrite | undefined,
 ): HealthCheck | undefined {
   if (healthPath === '') return undefined
-  const fields = ['Host', ownHost(service, service.tls)]
+  const headers = ['Host', formatServiceHost(service, service.tls)]
   const isH2c = !service.tls && (http2 === 'on' || (http2 === 'auto' && service.h2c))
   return new HealthCheck({
     address: service,
     dialer: () => (service.tls ? new TlsDialer(serviceTls()) : new SocketDialer()),
-    ask: isH2c ? askOverHttp2 : undefined,
+    probe: isH2c ? probeHttp2 : undefined,
     target: `${service.basePath}${healthPath}`,
-    fields: () => rewrite?.request('GET', fields) ?? fields,
+    headers: () => rewrite?.request('GET', headers) ?? headers,
     logger: tunnel.logger,
     endpointId: tunnel.endpointId,
   })

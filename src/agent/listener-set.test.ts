@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers'
 import { expect, test } from 'vitest'
 import { loadConfig } from '../config/read/load-config.ts'
 import { RecordingLogger } from '../../test/support/recording-logger.ts'
-import { agentHttpConfig, httpAgent } from './settings.ts'
+import { agentHttpConfig, fromHttpConfig } from './settings.ts'
 import type { ListenerConfig } from './settings.ts'
 import { ListenerSet } from './listener-set.ts'
 import type { AgentListenerHandler } from './listener-set.ts'
@@ -10,7 +10,7 @@ import type { AgentListenerHandler } from './listener-set.ts'
 const CONFIG = loadConfig(agentHttpConfig, {})
 
 function listener(endpointId: string, addr: string): ListenerConfig {
-  return httpAgent(CONFIG, [{ endpointId, addr }]).listeners[0] as ListenerConfig
+  return fromHttpConfig(CONFIG, [{ endpointId, addr }]).listeners[0] as ListenerConfig
 }
 
 /** Creates a ListenerSet whose fake listeners record their calls. */

@@ -1,8 +1,8 @@
 import { newListenerId } from '../sdk/tunnels/listener-announcement.ts'
 import type { TunnelGroup } from '../sdk/tunnels/tunnel-group.ts'
 import type { Logger } from '../log/logger.ts'
-import { sendableSettings } from '../workers/sent-settings.ts'
-import type { NetworkList } from './network/network-gate.ts'
+import { serializeSettings } from '../workers/serialize-settings.ts'
+import type { AllowlistSettings } from './network/network-gate.ts'
 import type { ServiceHealth } from './service/service-health.ts'
 import type { SummaryListener } from './agent-summary.ts'
 import type { ListenerConfig, TcpListenerConfig } from './settings.ts'
@@ -18,7 +18,7 @@ export interface AgentListener {
   readonly service: Pick<ServiceHealth, 'isUp'> | undefined
   start(): void
   /** Network listeners only: applies a new allowlist immediately, including to open connections. */
-  setList?(list: NetworkList): void
+  setAllowlist?(list: AllowlistSettings): void
   /** Stops accepting requests. Resolves once in-flight requests are done. */
   drain(): Promise<void>
   /** Aborts all in-flight requests. */
@@ -26,7 +26,7 @@ export interface AgentListener {
 }
 
 /** A listener and its endpoint, as read by the metrics and the status page. */
-export interface MeasuredListener {
+export interface ActiveListener {
   readonly endpointId: string
   readonly config: SummaryListener['config']
   readonly listener: Pick<AgentListener, 'tunnels' | 'service'>
@@ -51,7 +51,7 @@ export interface ListenerSetOptions {
 }
 
 /** A running listener and its configuration. */
-interface Member {
+interface ListenerEntry {
   config: ListenerConfig
   readonly listener: AgentListener
   readonly listenerId: string
@@ -71,9 +71,9 @@ interface Member {
  */
 export class ListenerSet {
   private readonly options: ListenerSetOptions
-  private members: readonly Member[] = []
+  private entries: readonly ListenerEntry[] = []
   /** Removed listeners that are still draining, mapped to their endpoint IDs. */
-  private readonly retiring = new Map<AgentListener, string>()
+  private readonly draining = new Map<AgentListener, string>()
 
   constructor(options: ListenerSetOptions) {
     this.options = options
@@ -86,25 +86,25 @@ export class ListenerSet {
   /** True if every listener has a tunnel. */
   get areConnected(): boolean {
     return (
-      this.members.length > 0 && this.members.every(({ listener }) => listener.tunnels.isConnected)
+      this.entries.length > 0 && this.entries.every(({ listener }) => listener.tunnels.isConnected)
     )
   }
 
   /** The listeners in the current configuration. */
-  get measured(): readonly MeasuredListener[] {
-    return this.members.map(({ config, listener }) => {
+  get active(): readonly ActiveListener[] {
+    return this.entries.map(({ config, listener }) => {
       return { endpointId: config.endpointId, config, listener }
     })
   }
 
   /** Resolves once the server has accepted or rejected every current listener. */
   async settled(): Promise<void> {
-    await Promise.all(this.members.map(async ({ settled }) => settled))
+    await Promise.all(this.entries.map(async ({ settled }) => settled))
   }
 
   /** The current listeners, as shown in the startup summary. */
   get summary(): readonly SummaryListener[] {
-    return this.members.map(({ config, listener: { tunnels } }) => {
+    return this.entries.map(({ config, listener: { tunnels } }) => {
       const { isConnected, nodes, publicUrl } = tunnels
       return { config, isConnected, nodes, publicUrl }
     })
@@ -112,26 +112,26 @@ export class ListenerSet {
 
   /** Starts and removes listeners to match `configs`. */
   configure(configs: readonly ListenerConfig[]): void {
-    const present = grouped(this.members, ({ config }) => textOf(config))
-    const kept = configs.map((config) => present.get(textOf(config))?.shift())
-    const staying = new Set(kept)
-    const removed = this.members.filter((member) => !staying.has(member))
-    const predecessors = grouped(removed, ({ config }) => serviceOf(config))
-    const added: Member[] = []
-    this.members = configs.map((config, i) => {
-      const known = kept[i]
-      if (known !== undefined) return Object.assign(known, { config })
-      const predecessor = predecessors.get(serviceOf(config))?.shift()
-      const member = this.create(config, predecessor?.listenerId ?? newListenerId())
-      added.push(member)
-      return member
+    const current = groupBy(this.entries, ({ config }) => toConfigKey(config))
+    const kept = configs.map((config) => current.get(toConfigKey(config))?.shift())
+    const keptSet = new Set(kept)
+    const removed = this.entries.filter((entry) => !keptSet.has(entry))
+    const predecessors = groupBy(removed, ({ config }) => toServiceKey(config))
+    const added: ListenerEntry[] = []
+    this.entries = configs.map((config, i) => {
+      const existing = kept[i]
+      if (existing !== undefined) return Object.assign(existing, { config })
+      const predecessor = predecessors.get(toServiceKey(config))?.shift()
+      const entry = this.create(config, predecessor?.listenerId ?? newListenerId())
+      added.push(entry)
+      return entry
     })
     for (const { listener } of added) listener.start()
-    const successors = grouped(added, ({ config }) => config.endpointId)
-    for (const member of removed) {
-      void this.retire(member, successors.get(member.config.endpointId) ?? [])
+    const successors = groupBy(added, ({ config }) => config.endpointId)
+    for (const entry of removed) {
+      void this.drainAndClose(entry, successors.get(entry.config.endpointId) ?? [])
     }
-    this.setLists(configs.flatMap((config) => (config.protocol === 'network' ? config : [])))
+    this.applyAllowlists(configs.flatMap((config) => (config.protocol === 'network' ? config : [])))
   }
 
   async drain(): Promise<void> {
@@ -143,31 +143,31 @@ export class ListenerSet {
   }
 
   private all(): AgentListener[] {
-    return [...this.members.map(({ listener }) => listener), ...this.retiring.keys()]
+    return [...this.entries.map(({ listener }) => listener), ...this.draining.keys()]
   }
 
   /**
    * Applies the allowlists. A draining listener gets its endpoint's current allowlist, which may be
    * empty.
    */
-  private setLists(networks: readonly TcpListenerConfig[]): void {
-    for (const { config, listener } of this.members) {
+  private applyAllowlists(networks: readonly TcpListenerConfig[]): void {
+    for (const { config, listener } of this.entries) {
       if (config.protocol !== 'network') continue
-      listener.setList?.(config)
+      listener.setAllowlist?.(config)
       if (config.allow.length > 0) continue
-      const about = { 'endpoint-id': config.endpointId }
-      this.options.logger.warn('the allow-list is empty: the network permits no target', about)
+      const logFields = { 'endpoint-id': config.endpointId }
+      this.options.logger.warn('the allow-list is empty: the network permits no target', logFields)
     }
-    for (const [listener, endpointId] of this.retiring) {
+    for (const [listener, endpointId] of this.draining) {
       const lists = networks.filter((config) => config.endpointId === endpointId)
-      listener.setList?.({
+      listener.setAllowlist?.({
         allow: lists.flatMap(({ allow }) => allow),
         withholdAllow: lists.some(({ withholdAllow }) => withholdAllow),
       })
     }
   }
 
-  private create(config: ListenerConfig, listenerId: string): Member {
+  private create(config: ListenerConfig, listenerId: string): ListenerEntry {
     let settle = (): void => {}
     const settled = new Promise<void>((resolve) => {
       settle = resolve
@@ -176,27 +176,30 @@ export class ListenerSet {
       listenerId,
       connected: settle,
       refused: () => {
-        member.refused = true
+        entry.refused = true
         settle()
-        if (this.members.every(({ refused }) => refused)) this.options.allRefused()
+        if (this.entries.every(({ refused }) => refused)) this.options.allRefused()
       },
     }
     const listener = this.options.create(config, handler)
-    const member: Member = { config, listener, listenerId, settled, refused: false }
-    return member
+    const entry: ListenerEntry = { config, listener, listenerId, settled, refused: false }
+    return entry
   }
 
-  private async retire({ config, listener }: Member, successors: readonly Member[]): Promise<void> {
+  private async drainAndClose(
+    { config, listener }: ListenerEntry,
+    successors: readonly ListenerEntry[],
+  ): Promise<void> {
     const { logger, graceMs } = this.options
     const { endpointId } = config
-    this.retiring.set(listener, endpointId)
+    this.draining.set(listener, endpointId)
     await Promise.all(successors.map(async ({ settled }) => settled))
     logger.info('listener leaving', { 'endpoint-id': endpointId })
-    const cut = setTimeout(() => listener.close(), graceMs())
+    const graceTimer = setTimeout(() => listener.close(), graceMs())
     await listener.drain()
-    clearTimeout(cut)
+    clearTimeout(graceTimer)
     listener.close()
-    this.retiring.delete(listener)
+    this.draining.delete(listener)
   }
 }
 
@@ -204,27 +207,27 @@ export class ListenerSet {
  * Groups entries by key, preserving order. A reload may compare thousands of listeners and blocks
  * the tunnels while it does, so it needs an index.
  */
-function grouped(
-  members: readonly Member[],
-  keyOf: (member: Member) => string,
-): ReadonlyMap<string, Member[]> {
-  const groups = new Map<string, Member[]>()
-  for (const member of members) {
-    const key = keyOf(member)
+function groupBy(
+  entries: readonly ListenerEntry[],
+  getKey: (entry: ListenerEntry) => string,
+): ReadonlyMap<string, ListenerEntry[]> {
+  const groups = new Map<string, ListenerEntry[]>()
+  for (const entry of entries) {
+    const key = getKey(entry)
     const group = groups.get(key)
-    if (group === undefined) groups.set(key, [member])
-    else group.push(member)
+    if (group === undefined) groups.set(key, [entry])
+    else group.push(entry)
   }
   return groups
 }
 
 /** Serializes the settings that cannot change without replacing the listener. */
-function textOf(config: ListenerConfig): string {
-  const fixed = { ...config, allow: [], withholdAllow: false }
+function toConfigKey(config: ListenerConfig): string {
+  const staticConfig = { ...config, allow: [], withholdAllow: false }
   // Plain JSON.stringify redacts secrets, which would hide a changed secret.
-  return JSON.stringify(sendableSettings(fixed))
+  return JSON.stringify(serializeSettings(staticConfig))
 }
 
-function serviceOf({ endpointId, addr }: ListenerConfig): string {
+function toServiceKey({ endpointId, addr }: ListenerConfig): string {
   return JSON.stringify([endpointId, addr])
 }

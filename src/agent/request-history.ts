@@ -1,4 +1,4 @@
-import type { Fields } from '../http/fields.ts'
+import type { RawHeaders } from '../http/headers.ts'
 import type { HeadRewrite } from '../net/http/head-rewrite.ts'
 import type { ClientTls } from '../net/tls/client-tls.ts'
 import type { ServiceAddress } from './service/service-address.ts'
@@ -18,7 +18,7 @@ export interface Destination {
 }
 
 /** A completed request and its response metadata. */
-export interface PastRequest {
+export interface RecordedRequest {
   readonly id: number
   readonly endpointId: string
   readonly destination: Destination
@@ -26,14 +26,14 @@ export interface PastRequest {
   readonly timeMs: number
   readonly method: string
   readonly target: string
-  readonly fields: Readonly<Fields>
+  readonly headers: Readonly<RawHeaders>
   /** The request body, or undefined if it was too large to store. */
   readonly body: Buffer | undefined
   /** Whether the client requested a protocol upgrade, such as WebSocket. */
   readonly isUpgrade: boolean
   /** The response status, or 499 if the client disconnected before the response. */
   readonly status: number
-  readonly responseFields: Readonly<Fields>
+  readonly responseHeaders: Readonly<RawHeaders>
   readonly responseBytes: number
   readonly durationMs: number
   /** Why the service did not send a complete response. */
@@ -46,26 +46,26 @@ export interface PastRequest {
 const IDS_PER_PROCESS = 1e12
 
 /** Returns the index of the process that recorded the request. */
-export function processOf(requestId: number): number {
+export function getProcessIndex(requestId: number): number {
   return Math.floor(requestId / IDS_PER_PROCESS)
 }
 
 /** The most recent requests of one agent process. */
 export class RequestHistory {
-  private readonly requests: PastRequest[] = []
+  private readonly requests: RecordedRequest[] = []
   private lastId: number
 
   /** `processIndex` is 0 for the primary process. */
-  constructor(process = 0) {
-    this.lastId = process * IDS_PER_PROCESS
+  constructor(processIndex = 0) {
+    this.lastId = processIndex * IDS_PER_PROCESS
   }
 
   /** All recorded requests, newest first. */
-  get all(): readonly PastRequest[] {
+  get all(): readonly RecordedRequest[] {
     return this.requests
   }
 
-  add(request: Omit<PastRequest, 'id'>): PastRequest {
+  add(request: Omit<RecordedRequest, 'id'>): RecordedRequest {
     this.lastId += 1
     const added = { ...request, id: this.lastId }
     this.requests.unshift(added)
@@ -73,24 +73,24 @@ export class RequestHistory {
     return added
   }
 
-  get(id: number): PastRequest | undefined {
+  get(id: number): RecordedRequest | undefined {
     return this.requests.find((request) => request.id === id)
   }
 }
 
 /** Keeps a copy of a request body as it streams through, up to a size limit. */
 export class BodyCopy {
-  private readonly pieces: Buffer[] = []
+  private readonly chunks: Buffer[] = []
   private byteCount = 0
 
   push(bytes: Uint8Array): void {
     this.byteCount += bytes.length
-    if (this.byteCount <= BODY_BYTES_MAX) this.pieces.push(Buffer.from(bytes))
-    else this.pieces.length = 0
+    if (this.byteCount <= BODY_BYTES_MAX) this.chunks.push(Buffer.from(bytes))
+    else this.chunks.length = 0
   }
 
   /** The complete body, or undefined if it exceeded the limit. */
-  get whole(): Buffer | undefined {
-    return this.byteCount > BODY_BYTES_MAX ? undefined : Buffer.concat(this.pieces)
+  get body(): Buffer | undefined {
+    return this.byteCount > BODY_BYTES_MAX ? undefined : Buffer.concat(this.chunks)
   }
 }

@@ -8,7 +8,7 @@ import {
   readHeaderFile,
 } from '../net/http/header-rules.ts'
 
-function headersSection(heads: string) {
+function headersSection(messages: string) {
   return section({
     set: list({
       ifEmpty: 'harmless',
@@ -16,10 +16,11 @@ function headersSection(heads: string) {
         ifEmpty: 'harmless',
         help: 'A header.',
         allowed: 'Name: value',
-        check: (line) => lineError(line.reveal(), valueError),
+        check: (line) => validateHeaderLine(line.reveal(), validateHeaderValue),
       }),
       isPairs: true,
-      help: `Headers to set on ${heads}, as "Name: value". They replace existing headers of the ` +
+      help:
+        `Headers to set on ${messages}, as "Name: value". They replace existing headers of the ` +
         'same name.',
     }),
     setFromFile: list({
@@ -28,11 +29,12 @@ function headersSection(heads: string) {
         ifEmpty: 'harmless',
         help: 'A header.',
         allowed: 'Name: path',
-        check: (line) => lineError(line, () => undefined),
-        checkFile: (line) => lineError(line, fileError),
+        check: (line) => validateHeaderLine(line, () => undefined),
+        checkFile: (line) => validateHeaderLine(line, validateHeaderFile),
       }),
       isPairs: true,
-      help: 'Like set, but as "Name: path". The value is read from the file, which may change at ' +
+      help:
+        'Like set, but as "Name: path". The value is read from the file, which may change at ' +
         'run time.',
     }),
     remove: list({
@@ -43,7 +45,7 @@ function headersSection(heads: string) {
         allowed: 'a header name',
         check: headerNameError,
       }),
-      help: `Names of headers to remove from ${heads}.`,
+      help: `Names of headers to remove from ${messages}.`,
     }),
   })
 }
@@ -57,8 +59,8 @@ export const rewriteFields = {
     allowed: 'preserve, rewrite, or a host such as app.internal:8080',
     help:
       'Host header sent to the service. preserve: the client’s Host. rewrite: the service’s ' +
-        'address, for services that reject other hosts; redirects to that address are mapped ' +
-        'back. Any other value is sent as is.',
+      'address, for services that reject other hosts; redirects to that address are mapped ' +
+      'back. Any other value is sent as is.',
     check: (host) => (isHostHeader(host) ? undefined : 'invalid host header'),
   }),
   requestHeaders: headersSection('requests to the service'),
@@ -68,47 +70,47 @@ export const rewriteFields = {
 type HeadersConfig = ConfigOf<ReturnType<typeof headersSection>>
 
 /** Converts the configuration to the settings that HeadRewrite takes. */
-export function rewriteSettings(config: {
+export function toRewriteSettings(config: {
   readonly hostHeader: string
   readonly requestHeaders: HeadersConfig
   readonly responseHeaders: HeadersConfig
 }): HeadRewriteSettings {
   return {
     hostHeader: config.hostHeader,
-    requestHeaders: changesOf(config.requestHeaders),
-    responseHeaders: changesOf(config.responseHeaders),
+    requestHeaders: toHeaderChanges(config.requestHeaders),
+    responseHeaders: toHeaderChanges(config.responseHeaders),
   }
 }
 
-function changesOf({ set, setFromFile, remove }: HeadersConfig): HeaderChanges {
+function toHeaderChanges({ set, setFromFile, remove }: HeadersConfig): HeaderChanges {
   return {
-    set: set.map((line) => pairOf(line.reveal())),
-    setFromFile: setFromFile.map(pairOf),
+    set: set.map((line) => splitHeaderLine(line.reveal())),
+    setFromFile: setFromFile.map(splitHeaderLine),
     remove,
   }
 }
 
-function pairOf(line: string): readonly [string, string] {
-  const at = line.indexOf(':')
-  return [line.slice(0, at), line.slice(at + 1).trim()]
+function splitHeaderLine(line: string): readonly [string, string] {
+  const colonIndex = line.indexOf(':')
+  return [line.slice(0, colonIndex), line.slice(colonIndex + 1).trim()]
 }
 
-function lineError(
+function validateHeaderLine(
   line: string,
-  errorOf: (rest: string) => string | undefined,
+  validateValue: (value: string) => string | undefined,
 ): string | undefined {
   if (!line.includes(':')) return 'a header is missing the colon after its name'
-  const [name, rest] = pairOf(line)
-  const error = errorOf(rest)
+  const [name, value] = splitHeaderLine(line)
+  const error = validateValue(value)
   return headerNameError(name) ?? (error === undefined ? undefined : `header ${name}: ${error}`)
 }
 
-function valueError(value: string): string | undefined {
+function validateHeaderValue(value: string): string | undefined {
   const error = headerValueError(value)
   return error === undefined ? undefined : `the value ${error}`
 }
 
-function fileError(path: string): string | undefined {
-  const read = readHeaderFile(path)
-  return 'error' in read ? read.error : undefined
+function validateHeaderFile(path: string): string | undefined {
+  const result = readHeaderFile(path)
+  return 'error' in result ? result.error : undefined
 }

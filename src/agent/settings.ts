@@ -5,14 +5,14 @@ import { DEFAULT_TUNNELS } from '../sdk/tunnels/tunnel-group.ts'
 import { address, text, url } from '../config/schema/text-fields.ts'
 import type { connectionLogSection } from '../log/access-log-settings.ts'
 import { logSection } from '../log/settings.ts'
-import { connectFields, longEndpointIds } from '../net/connect-settings.ts'
+import { connectFields, validateEndpointIdLengths } from '../net/connect-settings.ts'
 import { streamSection } from '../mux/settings.ts'
 import { agentTracingSection } from '../tracing/settings.ts'
 import { workerCountField } from '../workers/worker-count.ts'
 import {
-  enrollmentMistakes,
+  validateEnrollment,
   joinKeyFields,
-  missingJoinKey,
+  checkJoinKeyFile,
   STATE_DIR_HELP,
 } from './enrollment-settings.ts'
 import {
@@ -47,8 +47,8 @@ const connectSection = section(
       ifEmpty: 'harmless',
       help:
         'Name of this agent in the API, dashboard, events and node logs. At most 128 ' +
-          'characters are sent. An agent enrolls under this name and stores it in state_dir. ' +
-          'Defaults to the host name.',
+        'characters are sent. An agent enrolls under this name and stores it in state_dir. ' +
+        'Defaults to the host name.',
     }),
     tunnels: integer({
       default: DEFAULT_TUNNELS,
@@ -57,15 +57,15 @@ const connectSection = section(
       max: 16,
       help:
         'Number of tunnels per listener, each to a different node, so that the endpoint ' +
-          'stays reachable when a node fails. Capped at the number of nodes in the cluster, ' +
-          'and at one if the server does not report its node ID, like the Go Piko.',
+        'stays reachable when a node fails. Capped at the number of nodes in the cluster, ' +
+        'and at one if the server does not report its node ID, like the Go Piko.',
     }),
   },
   { help: 'How the agent connects to Piko.' },
 )
 
 /** Settings shared by all agent commands. */
-const programFields = {
+const commonFields = {
   connect: connectSection,
   stateDir: text({ ifEmpty: 'harmless', help: STATE_DIR_HELP }),
   server: section(
@@ -76,14 +76,14 @@ const programFields = {
         default: ':5000',
         help:
           'Address to serve /metrics, /health and /ready on. /ready returns 200 when every ' +
-            'listener has a tunnel, and 503 otherwise.',
+          'listener has a tunnel, and 503 otherwise.',
       }),
       ui: flag({
         default: true,
         help:
           'Whether to serve a status page at /ui/ that shows the tunnels and the last 100 ' +
-            'requests, and can replay them. The page is for local use and is served only if ' +
-            'bind_addr is a loopback address.',
+          'requests, and can replay them. The page is for local use and is served only if ' +
+          'bind_addr is a loopback address.',
       }),
     },
     { help: 'The agent’s port for Prometheus and health checks.' },
@@ -94,7 +94,7 @@ const programFields = {
     default: 1,
     help:
       'Number of processes that handle requests, each with its own tunnels. Raise it when ' +
-        'traffic exceeds one core. auto: one per core, within the container’s limits.',
+      'traffic exceeds one core. auto: one per core, within the container’s limits.',
   }),
   gracePeriodMs: duration({
     default: '1m',
@@ -114,15 +114,15 @@ export const agentConfig = section(
       reload: true,
     }),
     tracing: agentTracingSection,
-    ...programFields,
+    ...commonFields,
   },
   {
     *check({ listeners, connect, stateDir }) {
-      yield* enrollmentMistakes({ connect, stateDir })
-      yield* longEndpointIds('listeners', listeners, connect.tenantId)
+      yield* validateEnrollment({ connect, stateDir })
+      yield* validateEndpointIdLengths('listeners', listeners, connect.tenantId)
       if (listeners.length === 0) yield NO_LISTENERS
     },
-    checkFiles: missingJoinKey,
+    checkFiles: checkJoinKeyFile,
   },
 )
 
@@ -131,15 +131,15 @@ export const agentHttpConfig = section(
   {
     ...listenerFields,
     tracing: agentTracingSection,
-    ...programFields,
+    ...commonFields,
   },
-  { check: enrollmentMistakes },
+  { check: validateEnrollment },
 )
 
 /** `piko agent tcp` and `piko agent tls`: one TCP listener, configured with flags. */
 export const agentTcpConfig = section(
-  { ...tcpListenerFields, ...programFields },
-  { check: enrollmentMistakes },
+  { ...tcpListenerFields, ...commonFields },
+  { check: validateEnrollment },
 )
 
 const { url: urlField, tls: tlsSection, proxyUrl } = connectSection.fields
@@ -153,7 +153,8 @@ export const enrollConfig = section(
         name: text({
           ifEmpty: 'harmless',
           basic: true,
-          help: 'Name to enroll under. Defaults to the name stored in state_dir, or else the ' +
+          help:
+            'Name to enroll under. Defaults to the name stored in state_dir, or else the ' +
             'host name.',
         }),
         ...joinKeyFields(true),
@@ -165,15 +166,15 @@ export const enrollConfig = section(
     ),
     stateDir: text({ basic: true, required: true, help: STATE_DIR_HELP }),
   },
-  { check: enrollmentMistakes },
+  { check: validateEnrollment },
 )
 
 /** `piko agent network`: one network listener. */
 export const agentNetworkConfig = section(
-  { ...networkListenerFields, ...programFields },
+  { ...networkListenerFields, ...commonFields },
   {
     *check(config) {
-      yield* enrollmentMistakes(config)
+      yield* validateEnrollment(config)
       if (config.allow.length === 0) yield { at: 'allow', text: MISSING_ALLOW }
     },
   },
@@ -223,40 +224,59 @@ export interface Service {
 }
 
 /** Converts `piko agent http` settings to an agent configuration with one listener per service. */
-export function httpAgent(config: AgentHttpConfig, services: readonly Service[]): AgentConfig {
-  const { hosts, affinity, weight, priority, labels, ...others } = config
-  const { timeoutMs, accessLog, httpClient, tls, ...rest } = others
-  const { hostHeader, requestHeaders, responseHeaders, health, ...program } = rest
-  const lastHop = { hostHeader, requestHeaders, responseHeaders, health }
+export function fromHttpConfig(config: AgentHttpConfig, services: readonly Service[]): AgentConfig {
+  const { hosts, affinity, weight, priority, labels, ...remaining } = config
+  const { timeoutMs, accessLog, httpClient, tls, ...rest } = remaining
+  const { hostHeader, requestHeaders, responseHeaders, health, ...common } = rest
+  const serviceSettings = { hostHeader, requestHeaders, responseHeaders, health }
   const balancing = { affinity, weight, priority, labels }
-  const shared = { hosts, ...balancing, timeoutMs, accessLog, httpClient, tls, ...lastHop }
+  const shared = { hosts, ...balancing, timeoutMs, accessLog, httpClient, tls, ...serviceSettings }
   const listeners = services.map(
     (service) => ({ ...service, protocol: 'http', ...shared }) as const,
   )
-  return { ...program, listeners }
+  return { ...common, listeners }
 }
 
 /** Converts `piko agent tcp` or `piko agent tls` settings to a one-listener agent configuration. */
-export function tcpAgent(
+export function fromTcpConfig(
   config: AgentTcpConfig,
   service: Service,
   protocol: TcpListenerConfig['protocol'] = 'tcp',
 ): AgentConfig {
-  const { hosts, affinity, weight, priority, labels, ...others } = config
-  const { timeoutMs, accessLog, proxyProtocol: header, servesHttp, ...program } = others
+  const { hosts, affinity, weight, priority, labels, ...remaining } = config
+  const { timeoutMs, accessLog, proxyProtocol, servesHttp, ...common } = remaining
   const balancing = { affinity, weight, priority, labels }
-  const shared = { hosts, ...balancing, timeoutMs, accessLog, proxyProtocol: header, servesHttp }
+  const shared = {
+    hosts,
+    ...balancing,
+    timeoutMs,
+    accessLog,
+    proxyProtocol,
+    servesHttp,
+  }
   return {
-    ...program,
+    ...common,
     listeners: [{ ...service, protocol, allow: [], withholdAllow: false, ...shared }],
   }
 }
 
 /** Converts `piko agent network` settings to a one-listener agent configuration. */
-export function networkAgent(config: AgentNetworkConfig, endpointId: string): AgentConfig {
-  const { allow, withholdAllow, timeoutMs, accessLog, ...others } = config
-  const { affinity, weight, priority, labels, ...program } = others
-  const own = { allow, withholdAllow, timeoutMs, accessLog, affinity, weight, priority, labels }
+export function fromNetworkConfig(config: AgentNetworkConfig, endpointId: string): AgentConfig {
+  const { allow, withholdAllow, timeoutMs, accessLog, ...remaining } = config
+  const { affinity, weight, priority, labels, ...common } = remaining
+  const listenerSettings = {
+    allow,
+    withholdAllow,
+    timeoutMs,
+    accessLog,
+    affinity,
+    weight,
+    priority,
+    labels,
+  }
   const unused = { addr: '', hosts: [], proxyProtocol: 'none', servesHttp: false } as const
-  return { ...program, listeners: [{ endpointId, protocol: 'network', ...own, ...unused }] }
+  return {
+    ...common,
+    listeners: [{ endpointId, protocol: 'network', ...listenerSettings, ...unused }],
+  }
 }

@@ -1,5 +1,5 @@
 import type { Features, NodeFeature } from '../protocol/features.ts'
-import { UNKNOWN_CLIENT } from '../first-bytes/proxy-header.ts'
+import { UNKNOWN_CLIENT_HEADER } from '../first-bytes/proxy-header.ts'
 import { SocketDialer } from '../net/socket/socket-dialer.ts'
 import type { HostPort } from '../std/host-port.ts'
 import type { Stream } from '../yamux/session.ts'
@@ -16,12 +16,12 @@ export interface TcpService {
 /** Registers one endpoint and forwards its connections to a TCP service. */
 export class TcpListener extends ConnectionListener {
   readonly service: ServiceHealth
-  private readonly own: TcpService
+  private readonly target: TcpService
   private readonly dialer = new SocketDialer()
 
   constructor(options: ConnectionListenerOptions, service: TcpService) {
     super(options)
-    this.own = service
+    this.target = service
     this.service = new ServiceHealth({ address: service.address, tls: undefined })
   }
 
@@ -36,16 +36,16 @@ export class TcpListener extends ConnectionListener {
     _peerAddress: string,
     features: Features<NodeFeature>,
   ): void {
-    const { address, readsProxyHeader } = this.own
+    const { address, readsProxyHeader } = this.target
     // Older nodes do not send the PROXY protocol header, so the agent sends a placeholder.
     const lacksHeader = readsProxyHeader && !features.has('proxy-headers')
-    this.carry(stream, {
+    this.proxyStream(stream, {
       service: address,
       dialer: this.dialer,
       halfCloses,
-      preface: lacksHeader ? UNKNOWN_CLIENT : undefined,
-      connected: () => this.service.reached(),
-      unreachable: () => this.service.unreachable(),
+      preface: lacksHeader ? UNKNOWN_CLIENT_HEADER : undefined,
+      connected: () => this.service.markUp(),
+      unreachable: () => this.service.markDown(),
     })
     this.logAccess('connection opened')
   }

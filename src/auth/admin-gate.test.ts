@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { missingAdminScope } from './admin-gate.ts'
+import { checkAdminScope } from './admin-gate.ts'
 import type { AdminScope } from './grant.ts'
 
 const YES = undefined
@@ -18,5 +18,5 @@ test.each([
     ['write', false],
     ['write', true],
   ]
-  expect(uses.map((use) => missingAdminScope({ admin }, ...use)?.refused)).toEqual(wanted)
+  expect(uses.map((use) => checkAdminScope({ admin }, ...use)?.refused)).toEqual(wanted)
 })

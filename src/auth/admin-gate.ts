@@ -1,6 +1,6 @@
 import type { Credentials } from './credentials.ts'
 import type { AdminScope, Grant } from './grant.ts'
-import { type Identity, type PortGate, whenKnown } from './port-gate.ts'
+import { type Identity, type PortGate, whenResolved } from './port-gate.ts'
 import type { Denied } from './denial.ts'
 import type { KeySharing } from './key-sharing.ts'
 
@@ -15,7 +15,7 @@ import type { KeySharing } from './key-sharing.ts'
  *
  * The keys of `auth.issuers` count as shared.
  */
-export function missingAdminScope(
+export function checkAdminScope(
   { admin, isMapped }: Pick<Grant, 'admin' | 'isMapped'>,
   scope: AdminScope,
   isSharedKey: boolean,
@@ -32,12 +32,12 @@ export function missingAdminScope(
  */
 export class AdminGate {
   private readonly gate: PortGate
-  private readonly sharing: () => KeySharing | undefined
+  private readonly getSharing: () => KeySharing | undefined
 
   /** `getSharing` returns undefined if the admin port requires no token. */
-  constructor(gate: PortGate, sharing: () => KeySharing | undefined) {
+  constructor(gate: PortGate, getSharing: () => KeySharing | undefined) {
     this.gate = gate
-    this.sharing = sharing
+    this.getSharing = getSharing
   }
 
   /** True if authentication is disabled. */
@@ -47,7 +47,7 @@ export class AdminGate {
 
   /** Whether the token of an admitted request has since been revoked. */
   isRevoked(identity: Identity): boolean {
-    return 'refused' in this.gate.unlessRevoked(identity)
+    return 'refused' in this.gate.denyIfRevoked(identity)
   }
 
   /**
@@ -59,12 +59,12 @@ export class AdminGate {
     credentials: Credentials,
     scope: AdminScope,
   ): Identity | Denied | Promise<Identity | Denied> {
-    return whenKnown(this.gate.admit(credentials), (identity) => {
+    return whenResolved(this.gate.admit(credentials), (identity) => {
       if ('refused' in identity || identity.grant === undefined) return identity
       const { grant } = identity
-      const isSharedKey = this.sharing()?.isShared(grant.keyFingerprint) === true
-      const missing = missingAdminScope(grant, scope, isSharedKey)
-      return missing === undefined ? identity : this.gate.refuse(missing)
+      const isSharedKey = this.getSharing()?.isShared(grant.keyFingerprint) === true
+      const denial = checkAdminScope(grant, scope, isSharedKey)
+      return denial === undefined ? identity : this.gate.refuse(denial)
     })
   }
 }

@@ -4,10 +4,15 @@ import type { Family } from '../metrics/family.ts'
 import type { Metrics } from '../metrics/metrics.ts'
 import { AdminGate } from './admin-gate.ts'
 import { type AuthConfig, hasOwnKeys, isAuthEnabled, type TenantConfig } from './settings.ts'
-import { firstUrlOf, type IssuerLocation } from './issuer-keys.ts'
-import { spellingsOf } from './issuer-metadata.ts'
+import { getInitialUrl, type IssuerLocation } from './issuer-keys.ts'
+import { getIssuerSpellings } from './issuer-metadata.ts'
 import type { IssuerConfig } from './issuer-settings.ts'
-import { issuersOf, IssuerVerifiers, mappedGrants, ProviderVerifier } from './issuer-verifiers.ts'
+import {
+  getAcceptedIssuers,
+  IssuerVerifiers,
+  createMappedGrantReader,
+  ProviderVerifier,
+} from './issuer-verifiers.ts'
 import {
   type GrantReader,
   JwtVerifier,
@@ -17,7 +22,7 @@ import {
 import type { KeySetStatus } from './jwks-keys.ts'
 import type { KeySource } from './key-source.ts'
 import { type KeySharer, KeySharing } from './key-sharing.ts'
-import { fewerThan, HMAC_BYTES_MIN } from './verification-key.ts'
+import { describeTooShort, HMAC_BYTES_MIN } from './verification-key.ts'
 import { hasFixedKeys, KeySources } from './key-sources.ts'
 import { PortGate, type RefusalCounts } from './port-gate.ts'
 import { ProxyGate } from './proxy-gate.ts'
@@ -30,7 +35,7 @@ export interface AuthenticationOptions {
   readonly admin: AuthConfig
   readonly tenants: readonly TenantConfig[]
   /** Whether tenants created at run time can be replicated to this node from its peers. */
-  readonly learnsTenants?: boolean
+  readonly replicatesTenants?: boolean
   readonly logger: Logger
   readonly metrics: Metrics
 }
@@ -45,7 +50,7 @@ export class Authentication {
   readonly revoked = new RevokedTokens()
   private readonly options: AuthenticationOptions
   private readonly keys: KeySources
-  private readonly tokens: Family<Counter>
+  private readonly verifiedTokens: Family<Counter>
   private readonly verifiers = new Map<AuthConfig, TokenVerifier>()
   private readonly tenants: TenantVerifiers
   private readonly sources = new Map<AuthConfig | IssuerConfig, KeySource>()
@@ -55,7 +60,7 @@ export class Authentication {
   constructor(options: AuthenticationOptions) {
     this.options = options
     const { metrics, logger, tenants } = options
-    this.tokens = metrics.counterFamily(
+    this.verifiedTokens = metrics.counterFamily(
       'piko_auth_tokens_total',
       'Tokens verified, by method: signature check or cache hit.',
       ['how'],
@@ -75,13 +80,13 @@ export class Authentication {
     const { refusals, revoked } = this
     this.keys = new KeySources({
       logger,
-      loaded: (isGood) => loads.with(isGood ? 'loaded' : 'failed').inc(),
-      changed: () => this.sharing?.look(),
+      onLoad: (succeeded) => loads.with(succeeded ? 'loaded' : 'failed').inc(),
+      onChange: () => this.sharing?.update(),
     })
-    this.tenants = this.tenantVerifiers(tenants)
-    const { verifiers, domains, outliving } = this.tenants
-    const hasTenants = () => this.tenants.areInUse
-    if (options.upstream.disableDisconnectOnExpiry) outliving.add('')
+    this.tenants = this.createTenantVerifiers(tenants)
+    const { verifiers, domains, expiryExemptTenants } = this.tenants
+    const hasTenants = () => this.tenants.hasHadTenants
+    if (options.upstream.disableDisconnectOnExpiry) expiryExemptTenants.add('')
     this.proxy = new ProxyGate({
       port: 'proxy',
       verifier: this.verifierIfEnabled(options.proxy),
@@ -97,12 +102,12 @@ export class Authentication {
       verifier: this.verifierIfEnabled(options.upstream),
       tenants: verifiers,
       hasTenants,
-      learnsTenants: options.learnsTenants ?? false,
+      replicatesTenants: options.replicatesTenants ?? false,
       requiresTenant: tenants.length > 0,
       refusals,
       logger,
       revoked,
-      outliving,
+      expiryExemptTenants,
     })
     const verifier = this.verifierIfEnabled(options.admin)
     const gate = new PortGate({ port: 'admin', verifier, refusals, logger, revoked })
@@ -114,9 +119,9 @@ export class Authentication {
     this.logRequirements()
     const verifiers = Array.from(this.verifiers.values(), async (each) => each.start())
     await Promise.all([this.keys.start(), ...verifiers])
-    const own = this.sources.get(this.options.admin)
-    if (own === undefined) return
-    this.sharing = new KeySharing(own, this.sharersOfAdmin(), this.options.logger)
+    const adminKeys = this.sources.get(this.options.admin)
+    if (adminKeys === undefined) return
+    this.sharing = new KeySharing(adminKeys, this.findAdminKeySharers(), this.options.logger)
   }
 
   /** Adds or replaces a tenant created at run time. Passing undefined deletes the tenant. */
@@ -124,7 +129,7 @@ export class Authentication {
     const name = `tenant ${id}`
     this.sharing?.remove(name)
     this.tenants.set(id, tenant)
-    if (tenant !== undefined) this.sharing?.add(this.sharerOf(name, tenant.auth))
+    if (tenant !== undefined) this.sharing?.add(this.findKeySharers(name, tenant.auth))
   }
 
   /**
@@ -132,18 +137,18 @@ export class Authentication {
    * port. The verifier does not check the audience; the calling code must. Its keys stay loaded
    * until `close`.
    */
-  providerVerifier(location: IssuerLocation, readGrant: GrantReader): ProviderVerifier {
+  createProviderVerifier(location: IssuerLocation, readGrant: GrantReader): ProviderVerifier {
     const { jwks, leewayMs } = this.options.proxy
     const keys = this.keys.addIssuer(location, jwks)
     const checks = { keys, audience: '', leewayMs, requireEndpoints: true, readGrant }
     return new ProviderVerifier(location.issuer, keys, (issuer) =>
-      this.jwtVerifier({ ...checks, issuer }),
+      this.createJwtVerifier({ ...checks, issuer }),
     )
   }
 
   /** Returns the ids of the tenants that list the domain. */
-  claimantsOf(domain: string): readonly string[] {
-    return this.tenants.claimantsOf(domain)
+  getDomainClaimants(domain: string): readonly string[] {
+    return this.tenants.getDomainClaimants(domain)
   }
 
   /** The largest leeway of any port or tenant: how long a token may be accepted after its `exp`. */
@@ -196,14 +201,14 @@ export class Authentication {
       upstream: tenants.length > 0 ? `${tenants.length} tenants` : requirement(upstream),
       admin: requirement(admin),
     })
-    for (const [name, auth] of this.settings()) this.warnOfWeakKey(name, auth)
+    for (const [name, auth] of this.settings()) this.warnIfWeakKey(name, auth)
   }
 
   /** Only warns, because existing configurations use short keys and must keep working. */
-  private warnOfWeakKey(name: string, { hmacSecretKey: key }: AuthConfig): void {
+  private warnIfWeakKey(name: string, { hmacSecretKey: key }: AuthConfig): void {
     if (!key.isSet || key.byteLength >= HMAC_BYTES_MIN) return
     this.options.logger.warn(
-      `hmac_secret_key of ${name} ${fewerThan(HMAC_BYTES_MIN)}: tokens can be forged; ` +
+      `hmac_secret_key of ${name} ${describeTooShort(HMAC_BYTES_MIN)}: tokens can be forged; ` +
         'replace it (openssl rand -hex 32), and set min_key_bytes to 32 to refuse short keys',
       { auth: name },
     )
@@ -213,64 +218,84 @@ export class Authentication {
    * Returns the ports and tenants that might share a key with the admin port: those whose tokens
    * cannot be distinguished from admin tokens by audience or issuer.
    */
-  private sharersOfAdmin(): KeySharer[] {
+  private findAdminKeySharers(): KeySharer[] {
     const { proxy, upstream } = this.options
     return [
-      ...this.sharerOf('proxy', proxy),
-      ...this.sharerOf('upstream', upstream),
-      ...[...this.tenants.all()].flatMap(({ id, auth }) => this.sharerOf(`tenant ${id}`, auth)),
+      ...this.findKeySharers('proxy', proxy),
+      ...this.findKeySharers('upstream', upstream),
+      ...[...this.tenants.all()].flatMap(({ id, auth }) =>
+        this.findKeySharers(`tenant ${id}`, auth),
+      ),
     ]
   }
 
-  private sharerOf(name: string, auth: AuthConfig): KeySharer[] {
+  private findKeySharers(name: string, auth: AuthConfig): KeySharer[] {
     const { admin } = this.options
     return [auth, ...auth.issuers].flatMap((settings) => {
       const source = this.sources.get(settings)
-      if (source === undefined || areToldApart(admin, settings)) return []
+      if (source === undefined || differInAudienceOrIssuer(admin, settings)) return []
       const isFixed = settings === auth && hasFixedKeys(auth)
-      return [{ name, source, isSameSet: haveSameSet(admin, settings), isFixed }]
+      return [{ name, source, isSameSet: useSameKeySet(admin, settings), isFixed }]
     })
   }
 
-  private tenantVerifiers(ofFile: readonly TenantConfig[]): TenantVerifiers {
-    const open = (auth: AuthConfig) => this.verifierOf(auth)
-    return new TenantVerifiers({ open, close: (auth) => this.closeVerifier(auth) }, ofFile)
+  private createTenantVerifiers(staticTenants: readonly TenantConfig[]): TenantVerifiers {
+    const open = (auth: AuthConfig) => this.createVerifier(auth)
+    return new TenantVerifiers({ open, close: (auth) => this.closeVerifier(auth) }, staticTenants)
   }
 
   private verifierIfEnabled(auth: AuthConfig): TokenVerifier | undefined {
-    return isAuthEnabled(auth) ? this.verifierOf(auth) : undefined
+    return isAuthEnabled(auth) ? this.createVerifier(auth) : undefined
   }
 
-  private verifierOf(auth: AuthConfig): TokenVerifier {
-    const own = hasOwnKeys(auth) ? this.ownVerifier(auth) : undefined
-    const others = auth.issuers.map(
-      (each) => [each.issuer, this.mappingVerifier(each, auth)] as const,
+  private createVerifier(auth: AuthConfig): TokenVerifier {
+    const localVerifier = hasOwnKeys(auth) ? this.createLocalVerifier(auth) : undefined
+    const issuerVerifiers = auth.issuers.map(
+      (each) => [each.issuer, this.createMappingVerifier(each, auth)] as const,
     )
     const verifier =
-      own && others.length === 0 ? own : new IssuerVerifiers(new Map(others), own, auth.issuer)
+      localVerifier && issuerVerifiers.length === 0
+        ? localVerifier
+        : new IssuerVerifiers(new Map(issuerVerifiers), localVerifier, auth.issuer)
     this.verifiers.set(auth, verifier)
     return verifier
   }
 
-  private ownVerifier(auth: AuthConfig): JwtVerifier {
+  private createLocalVerifier(auth: AuthConfig): JwtVerifier {
     const { audience, issuer, leewayMs, requireEndpoints } = auth
     const keys = this.keys.add(auth)
     this.sources.set(auth, keys)
-    return this.jwtVerifier({ keys, audience, issuer, leewayMs, requireEndpoints })
+    return this.createJwtVerifier({ keys, audience, issuer, leewayMs, requireEndpoints })
   }
 
-  private mappingVerifier(settings: IssuerConfig, { jwks, leewayMs }: AuthConfig): JwtVerifier {
+  private createMappingVerifier(
+    settings: IssuerConfig,
+    { jwks, leewayMs }: AuthConfig,
+  ): JwtVerifier {
     const { audience } = settings
     const keys = this.keys.addIssuer(settings, jwks)
     this.sources.set(settings, keys)
-    const issuer = (): string[] => issuersOf(settings.issuer, keys)
-    const readGrant = mappedGrants(settings)
-    return this.jwtVerifier({ keys, audience, issuer, leewayMs, requireEndpoints: true, readGrant })
+    const issuer = (): string[] => getAcceptedIssuers(settings.issuer, keys)
+    const readGrant = createMappedGrantReader(settings)
+    return this.createJwtVerifier({
+      keys,
+      audience,
+      issuer,
+      leewayMs,
+      requireEndpoints: true,
+      readGrant,
+    })
   }
 
-  private jwtVerifier(options: Omit<JwtVerifierOptions, 'logger' | 'verified'>): JwtVerifier {
+  private createJwtVerifier(
+    options: Omit<JwtVerifierOptions, 'logger' | 'onVerified'>,
+  ): JwtVerifier {
     const { logger } = this.options
-    return new JwtVerifier({ ...options, logger, verified: (how) => this.tokens.with(how).inc() })
+    return new JwtVerifier({
+      ...options,
+      logger,
+      onVerified: (how) => this.verifiedTokens.with(how).inc(),
+    })
   }
 
   private closeVerifier(auth: AuthConfig): void {
@@ -284,9 +309,9 @@ export class Authentication {
 }
 
 /** Whether the audiences or issuers differ, so that neither side accepts the other's tokens. */
-function areToldApart(one: AuthConfig, other: AuthConfig | IssuerConfig): boolean {
+function differInAudienceOrIssuer(one: AuthConfig, other: AuthConfig | IssuerConfig): boolean {
   const differ = (a: string, b: string) => a !== '' && b !== '' && a !== b
-  const issuers = 'jwks' in other ? [other.issuer] : spellingsOf(other.issuer)
+  const issuers = 'jwks' in other ? [other.issuer] : getIssuerSpellings(other.issuer)
   return differ(one.audience, other.audience) || issuers.every((each) => differ(one.issuer, each))
 }
 
@@ -294,12 +319,12 @@ function areToldApart(one: AuthConfig, other: AuthConfig | IssuerConfig): boolea
  * Whether both sections use the same key set. A key set located through OIDC discovery is assumed
  * to match any key set URL on the issuer's origin.
  */
-function haveSameSet({ jwks }: AuthConfig, other: AuthConfig | IssuerConfig): boolean {
+function useSameKeySet({ jwks }: AuthConfig, other: AuthConfig | IssuerConfig): boolean {
   if (jwks.endpoint === '') return false
   const { href, origin } = new URL(jwks.endpoint)
   if ('jwks' in other)
     return other.jwks.endpoint !== '' && new URL(other.jwks.endpoint).href === href
   return other.jwksUrl === ''
-    ? firstUrlOf(other).origin === origin
-    : firstUrlOf(other).href === href
+    ? getInitialUrl(other).origin === origin
+    : getInitialUrl(other).href === href
 }

@@ -8,7 +8,7 @@ export const callerFields = {
     ifEmpty: 'deliberate',
     help:
       "Claim that holds the caller's name as shown to services and in logs, such as " +
-        'preferred_username or upn. Falls back to sub if unset or missing from the token.',
+      'preferred_username or upn. Falls back to sub if unset or missing from the token.',
   }),
   emailClaim: text({
     ifEmpty: 'deliberate',
@@ -21,13 +21,16 @@ export const callerFields = {
   trustEmail: flag({
     help:
       'Trust email addresses without the email_verified claim. Enable this only if users ' +
-        'cannot choose their own address at the provider.',
+      'cannot choose their own address at the provider.',
   }),
 }
 
 export type CallerSettings = ConfigOf<Section<typeof callerFields>>
 
-export function* callerMistakes({ emailClaim, trustEmail }: CallerSettings): Generator<Diagnostic> {
+export function* validateCallerSettings({
+  emailClaim,
+  trustEmail,
+}: CallerSettings): Generator<Diagnostic> {
   if (emailClaim === '' || emailClaim === 'email' || trustEmail) return
   const cause = 'email_verified speaks of the claim email only'
   yield { at: 'email_claim', text: `email_claim ${emailClaim} needs trust_email: ${cause}` }

@@ -23,22 +23,22 @@ test('values captured from a claim are substituted into the permissions, and not
     hosts: ['{name}.example.com'],
     tenant: '{ns}',
   })
-  expect(mapping.permissionsOf(account('shop:cart-1'))).toEqual({
+  expect(mapping.getPermissions(account('shop:cart-1'))).toEqual({
     listen: ['shop--cart-1'],
     connect: [],
     hosts: ['cart-1.example.com'],
     admin: undefined,
     tenantId: 'shop',
   })
-  expect(mapping.permissionsOf(account('shop:a.b'))).toBeUndefined()
-  expect(mapping.permissionsOf(account('shop:Cart'))).toBeUndefined()
+  expect(mapping.getPermissions(account('shop:a.b'))).toBeUndefined()
+  expect(mapping.getPermissions(account('shop:Cart'))).toBeUndefined()
 })
 
 test.each(['a:*', '*:b', 'a:b*', 'a--b:c', 'a:b--c', 'a-:b', 'a:-b', 'a:b:c', 'a:', ':b', 'a:b/c'])(
   'the service account %s matches no mapping',
   (rest) => {
     const mapping = mappingOf({ claims: ACCOUNT, listen: ['{ns}--{name}'] })
-    expect(mapping.permissionsOf(account(rest))).toBeUndefined()
+    expect(mapping.getPermissions(account(rest))).toBeUndefined()
   },
 )
 
@@ -46,8 +46,8 @@ test("a service account cannot reach another account's endpoint or namespace", (
   const mapping = mappingOf({ claims: ACCOUNT, listen: ['{ns}--{name}'], connect: ['{ns}--*'] })
   const part = fc.string({ unit: fc.constantFrom('a', '-'), minLength: 1, maxLength: 3 })
   const property = fc.property(part, part, part, part, (ns, name, otherNs, otherName) => {
-    const one = mapping.permissionsOf(account(`${ns}:${name}`))
-    const other = mapping.permissionsOf(account(`${otherNs}:${otherName}`))
+    const one = mapping.getPermissions(account(`${ns}:${name}`))
+    const other = mapping.getPermissions(account(`${otherNs}:${otherName}`))
     if (one === undefined || other === undefined) return
     expect(allows(one, 'connect', other.listen[0])).toBe(ns === otherNs)
     expect(allows(one, 'listen', other.listen[0])).toBe(ns === otherNs && name === otherName)
@@ -71,7 +71,7 @@ test('all claims must match, including nested claims, lists, numbers and prefixe
     'x:groups': ['team-a', 'staff', 'team-b', 'team-*'],
     owner: 17,
   }
-  expect(mapping.permissionsOf(claims)?.connect).toEqual(['a', 'b'])
+  expect(mapping.getPermissions(claims)?.connect).toEqual(['a', 'b'])
   const changes = [
     { owner: 170 },
     { sub: 'repo:acme/other:x' },
@@ -79,7 +79,7 @@ test('all claims must match, including nested claims, lists, numbers and prefixe
     { 'x:groups': [] },
   ]
   for (const change of changes) {
-    expect(mapping.permissionsOf({ ...claims, ...change })).toBeUndefined()
+    expect(mapping.getPermissions({ ...claims, ...change })).toBeUndefined()
   }
 })
 
@@ -87,8 +87,8 @@ test('a list claim yields at most 100 matches and only one tenant', () => {
   const groups = Array.from({ length: 101 }, (_, index) => `g${index}`)
   const claims = { groups: '{group}' }
   const mapping = mappingOf({ claims, listen: ['{group}'] })
-  expect(mapping.permissionsOf({ groups })?.listen).toEqual(groups.slice(0, 100))
-  expect(mappingOf({ claims, tenant: '{group}' }).permissionsOf({ groups })).toBeUndefined()
+  expect(mapping.getPermissions({ groups })?.listen).toEqual(groups.slice(0, 100))
+  expect(mappingOf({ claims, tenant: '{group}' }).getPermissions({ groups })).toBeUndefined()
 })
 
 test.each([

@@ -3,14 +3,14 @@ import {
   fillTemplate,
   matchTemplate,
   parseTemplate,
-  separatorsOf,
-  standsApart,
-  type Values,
+  getSeparators,
+  isUnambiguous,
+  type PlaceholderValues,
 } from './claim-template.ts'
 import { type Claims, claimValues } from './claims.ts'
 import type { Grant } from './grant.ts'
 import { readHosts } from './host-grant.ts'
-import { conditionOf, type MappingConfig } from './issuer-settings.ts'
+import { parseCondition, type MappingConfig } from './issuer-settings.ts'
 
 /** The part of a grant that describes what the token may do. */
 export type Permissions = Pick<Grant, 'listen' | 'connect' | 'hosts' | 'admin' | 'tenantId'>
@@ -37,7 +37,9 @@ export class ClaimMapping {
   private readonly separators: readonly string[]
 
   constructor({ claims, listen, connect, hosts, tenant, admin }: MappingConfig) {
-    this.conditions = claims.map(conditionOf).map(([claim, text]) => [claim, parseTemplate(text)])
+    this.conditions = claims
+      .map(parseCondition)
+      .map(([claim, text]) => [claim, parseTemplate(text)])
     this.listen = listen.map(parseTemplate)
     this.connect = connect.map(parseTemplate)
     this.hosts = hosts.map(parseTemplate)
@@ -45,43 +47,45 @@ export class ClaimMapping {
     this.admin = admin === 'none' ? undefined : admin
     const templates = [...this.listen, ...this.connect, ...this.hosts, this.tenant]
     this.names = templates.flatMap(({ names }) => names)
-    this.separators = templates.flatMap(separatorsOf)
+    this.separators = templates.flatMap(getSeparators)
   }
 
   /** Returns the permissions for these claims, or undefined if the claims do not match. */
-  permissionsOf(claims: Claims): Permissions | undefined {
-    const matches = this.matchesOf(claims).filter((values) => this.areSafe(values))
-    const filled = (templates: readonly ClaimTemplate[]): string[] => [
+  getPermissions(claims: Claims): Permissions | undefined {
+    const matches = this.findMatches(claims).filter((values) => this.areSafe(values))
+    const expand = (templates: readonly ClaimTemplate[]): string[] => [
       ...new Set(matches.flatMap((values) => templates.map((each) => fillTemplate(each, values)))),
     ]
     // A token can belong to only one tenant.
-    const [tenantId, ...otherTenants] = filled([this.tenant])
+    const [tenantId, ...otherTenants] = expand([this.tenant])
     if (tenantId === undefined || otherTenants.length > 0) return undefined
     return {
-      listen: filled(this.listen),
-      connect: filled(this.connect),
-      hosts: readHosts(filled(this.hosts)),
+      listen: expand(this.listen),
+      connect: expand(this.connect),
+      hosts: readHosts(expand(this.hosts)),
       admin: this.admin,
       tenantId: tenantId === '' ? undefined : tenantId,
     }
   }
 
-  private matchesOf(claims: Claims): readonly Values[] {
-    let matches: readonly Values[] = [new Map()]
+  private findMatches(claims: Claims): readonly PlaceholderValues[] {
+    let matches: readonly PlaceholderValues[] = [new Map()]
     for (const [claim, template] of this.conditions) {
-      const texts = claimValues(claims, claim)
+      const candidates = claimValues(claims, claim)
       matches = matches
-        .flatMap((known) => texts.flatMap((text) => matchTemplate(template, text, known) ?? []))
+        .flatMap((boundValues) =>
+          candidates.flatMap((text) => matchTemplate(template, text, boundValues) ?? []),
+        )
         .slice(0, MATCHES_MAX)
     }
     return matches
   }
 
-  private areSafe(values: Values): boolean {
-    const valueOf = (name: string): string => values.get(name) ?? ''
+  private areSafe(values: PlaceholderValues): boolean {
+    const getValue = (name: string): string => values.get(name) ?? ''
     return (
-      this.names.every((name) => standsApart(valueOf(name), this.separators)) &&
-      this.hosts.every(({ names }) => names.every((name) => LABEL.test(valueOf(name))))
+      this.names.every((name) => isUnambiguous(getValue(name), this.separators)) &&
+      this.hosts.every(({ names }) => names.every((name) => LABEL.test(getValue(name))))
     )
   }
 }

@@ -14,7 +14,7 @@ export interface ClaimTemplate {
 }
 
 /** Placeholder values by name. */
-export type Values = ReadonlyMap<string, string>
+export type PlaceholderValues = ReadonlyMap<string, string>
 
 /**
  * A valid placeholder value: no wildcards, and no delimiters used in route keys, paths or subjects.
@@ -32,18 +32,18 @@ export function parseTemplate(text: string): ClaimTemplate {
 }
 
 /** Validates a template. Returns an error phrase to append to the template text, or undefined. */
-export function templateMistake(template: ClaimTemplate): string | undefined {
+export function validateTemplate(template: ClaimTemplate): string | undefined {
   if (template.literals.some((literal) => /[{}]/.test(literal))) {
     return 'has a brace that is not part of a placeholder such as {name}'
   }
-  if (separatorsOf(template).includes('')) {
+  if (getSeparators(template).includes('')) {
     return 'needs a separator between a placeholder and the next placeholder or *'
   }
   return undefined
 }
 
 /** Returns the literals that separate a placeholder from the next placeholder or `*`. */
-export function separatorsOf({ literals, isPrefix }: ClaimTemplate): readonly string[] {
+export function getSeparators({ literals, isPrefix }: ClaimTemplate): readonly string[] {
   return literals.slice(1, isPrefix ? undefined : -1)
 }
 
@@ -51,7 +51,7 @@ export function separatorsOf({ literals, isPrefix }: ClaimTemplate): readonly st
  * Whether a value can be parsed unambiguously next to these separators. It must not contain or
  * partially overlap a separator: with `--`, both (`a-`, `b`) and (`a`, `-b`) would produce `a---b`.
  */
-export function standsApart(value: string, separators: readonly string[]): boolean {
+export function isUnambiguous(value: string, separators: readonly string[]): boolean {
   return separators.every(
     (separator) =>
       (value + separator).indexOf(separator) === value.length &&
@@ -66,28 +66,32 @@ export function standsApart(value: string, separators: readonly string[]): boole
 export function matchTemplate(
   template: ClaimTemplate,
   text: string,
-  known: Values,
-): Values | undefined {
+  boundValues: PlaceholderValues,
+): PlaceholderValues | undefined {
   const { literals, names, isPrefix } = template
   const [first = '', ...following] = literals
   if (!text.startsWith(first)) return undefined
-  const separators = separatorsOf(template)
-  const values = new Map(known)
-  let at = first.length
+  const separators = getSeparators(template)
+  const values = new Map(boundValues)
+  let offset = first.length
   for (const [index, name] of names.entries()) {
     const literal = following[index] ?? ''
-    const end = index < separators.length ? text.indexOf(literal, at) : text.length - literal.length
-    if (end < at || !text.startsWith(literal, end)) return undefined
-    const value = text.slice(at, end)
-    if (!VALUE.test(value) || !standsApart(value, separators)) return undefined
+    const end =
+      index < separators.length ? text.indexOf(literal, offset) : text.length - literal.length
+    if (end < offset || !text.startsWith(literal, end)) return undefined
+    const value = text.slice(offset, end)
+    if (!VALUE.test(value) || !isUnambiguous(value, separators)) return undefined
     if ((values.get(name) ?? value) !== value) return undefined
     values.set(name, value)
-    at = end + literal.length
+    offset = end + literal.length
   }
-  return isPrefix || at === text.length ? values : undefined
+  return isPrefix || offset === text.length ? values : undefined
 }
 
-export function fillTemplate({ literals, names, isPrefix }: ClaimTemplate, values: Values): string {
+export function fillTemplate(
+  { literals, names, isPrefix }: ClaimTemplate,
+  values: PlaceholderValues,
+): string {
   const filled = String.raw({ raw: literals }, ...names.map((name) => values.get(name)))
   return isPrefix ? `${filled}*` : filled
 }

@@ -4,7 +4,7 @@ import { isObject } from '../std/shape.ts'
 export type Claims = Readonly<Record<string, unknown>>
 
 /** Claims in which providers put an email address, verified or not. */
-const ADDRESS_CLAIMS = ['email', 'preferred_username', 'upn', 'unique_name']
+const EMAIL_CLAIMS = ['email', 'preferred_username', 'upn', 'unique_name']
 
 /**
  * Returns the values of a claim as strings. The claim may be a single value or a list. Nested
@@ -13,11 +13,11 @@ const ADDRESS_CLAIMS = ['email', 'preferred_username', 'upn', 'unique_name']
  * level.
  */
 export function claimValues(claims: Claims, name: string): string[] {
-  const claim = claimAt(claims, name)
+  const claim = findClaim(claims, name)
   const values: string[] = []
   for (const value of Array.isArray(claim) ? (claim as unknown[]) : [claim]) {
     if (typeof value === 'string') values.push(value)
-    else if (typeof value === 'boolean' || isExact(value)) values.push(String(value))
+    else if (typeof value === 'boolean' || isSafeNumber(value)) values.push(String(value))
   }
   return values
 }
@@ -26,10 +26,10 @@ export function claimValues(claims: Claims, name: string): string[] {
  * Returns other names an operator may know the subject by: its email addresses and the values of
  * `configuredClaims`. Aliases are only used to revoke access, never to grant it.
  */
-export function aliasesOf(claims: Claims, chosen: readonly string[] = []): string[] {
+export function getAliases(claims: Claims, configuredClaims: readonly string[] = []): string[] {
   const first = (name: string): string[] => claimValues(claims, name).slice(0, 1)
-  const addresses = ADDRESS_CLAIMS.flatMap(first).filter((value) => value.includes('@'))
-  const aliases = new Set([...addresses, ...chosen.filter(Boolean).flatMap(first)])
+  const emails = EMAIL_CLAIMS.flatMap(first).filter((value) => value.includes('@'))
+  const aliases = new Set([...emails, ...configuredClaims.filter(Boolean).flatMap(first)])
   return [...aliases].filter((alias) => alias !== claims['sub'] && alias.length <= ALIAS_MAX)
 }
 
@@ -40,17 +40,17 @@ const ALIAS_MAX = 255
  * Lowercases an email address. Only ASCII is affected, because Unicode case mapping would turn the
  * Kelvin sign into `k`.
  */
-export function foldedAddress(address: string): string {
+export function lowercaseEmail(address: string): string {
   return address.replaceAll(/[A-Z]+/g, (letters) => letters.toLowerCase())
 }
 
-function claimAt(claims: Claims, name: string): unknown {
+function findClaim(claims: Claims, name: string): unknown {
   if (Object.hasOwn(claims, name)) return claims[name]
   for (let at = name.length - 2; at > 0; at--) {
     if (name[at] !== '/' && name[at] !== '.') continue
     const outer = name.slice(0, at)
     const inner = Object.hasOwn(claims, outer) ? claims[outer] : undefined
-    if (isObject(inner)) return claimAt(inner, name.slice(at + 1))
+    if (isObject(inner)) return findClaim(inner, name.slice(at + 1))
   }
   return undefined
 }
@@ -59,6 +59,6 @@ function claimAt(claims: Claims, name: string): unknown {
  * Whether the value is a number in the safe integer range. Larger integers lose precision when
  * parsed from JSON, so distinct ids could compare equal.
  */
-function isExact(value: unknown): value is number {
+function isSafeNumber(value: unknown): value is number {
   return typeof value === 'number' && Math.abs(value) <= Number.MAX_SAFE_INTEGER
 }

@@ -1,15 +1,15 @@
-import { TENANT_FIELD, TOKEN_FIELD } from '../protocol/header-fields.ts'
-import { fieldValue, type Fields, isField } from '../http/fields.ts'
+import { TENANT_HEADER, TOKEN_HEADER } from '../protocol/piko-headers.ts'
+import { headerValue, type RawHeaders, isHeader } from '../http/headers.ts'
 import type { Denied } from './denial.ts'
 
 /** The header that carried the Piko token. */
-export type TokenField = typeof TOKEN_FIELD | 'authorization'
+export type TokenHeader = typeof TOKEN_HEADER | 'authorization'
 
 /** The credentials of a request, parsed once from its headers. */
 export interface Credentials {
   readonly token: string | Denied
   /** The header that carried the token, if any. */
-  readonly field: TokenField | undefined
+  readonly field: TokenHeader | undefined
   /** Empty if the request does not specify a tenant. */
   readonly tenantId: string
   /** The client IP. Verification capacity is shared fairly among client IPs. */
@@ -21,30 +21,31 @@ export interface Credentials {
  * precedence, which leaves `Authorization` free for the service. If a header is repeated, the first
  * value wins.
  */
-export function findCredentials(fields: Readonly<Fields>, address: string): Credentials {
-  let own = ''
-  let standard = ''
+export function findCredentials(headers: Readonly<RawHeaders>, address: string): Credentials {
+  let pikoAuthorization = ''
+  let authorization = ''
   let tenantId = ''
-  for (let i = 0; i < fields.length; i += 2) {
-    const name = fields[i] as string
-    const value = fields[i + 1] as string
-    if (isField(name, TOKEN_FIELD)) own ||= value
-    else if (isField(name, 'authorization')) standard ||= value
-    else if (isField(name, TENANT_FIELD)) tenantId ||= value
+  for (let i = 0; i < headers.length; i += 2) {
+    const name = headers[i] as string
+    const value = headers[i + 1] as string
+    if (isHeader(name, TOKEN_HEADER)) pikoAuthorization ||= value
+    else if (isHeader(name, 'authorization')) authorization ||= value
+    else if (isHeader(name, TENANT_HEADER)) tenantId ||= value
   }
-  if (own !== '') return { token: tokenOf(own), field: TOKEN_FIELD, tenantId, address }
-  if (standard !== '')
-    return { token: tokenOf(standard), field: 'authorization', tenantId, address }
+  if (pikoAuthorization !== '')
+    return { token: parseBearerToken(pikoAuthorization), field: TOKEN_HEADER, tenantId, address }
+  if (authorization !== '')
+    return { token: parseBearerToken(authorization), field: 'authorization', tenantId, address }
   return { token: { refused: 'missing-authorization' }, field: undefined, tenantId, address }
 }
 
 /** Whether the request has a tenant id header. */
-export function namesTenant(fields: Readonly<Fields>): boolean {
-  return fieldValue(fields, TENANT_FIELD) !== undefined
+export function hasTenantHeader(headers: Readonly<RawHeaders>): boolean {
+  return headerValue(headers, TENANT_HEADER) !== undefined
 }
 
 /** Parses a bearer credential (RFC 6750 §2.1). The scheme is case-sensitive, as in the Go Piko. */
-function tokenOf(value: string): string | Denied {
+function parseBearerToken(value: string): string | Denied {
   const space = value.indexOf(' ')
   if (space < 0) return { refused: 'invalid-authorization' }
   if (value.slice(0, space) !== 'Bearer') return { refused: 'unsupported-auth-type' }

@@ -36,7 +36,7 @@ export const DENIALS = {
   'invalid-token': { ...unauthorized('invalid token'), [BAD_TOKEN]: true },
   'expired-token': unauthorized('expired token'),
   // The token's `nbf` is slightly in the future. Listeners retry a 401 that has Retry-After.
-  'early-token': { ...unauthorized('invalid token'), fields: { 'Retry-After': '1' } },
+  'early-token': { ...unauthorized('invalid token'), headers: { 'Retry-After': '1' } },
   'revoked-token': unauthorized('revoked token'),
   'unmapped-token': unauthorized('no mapping matches the token'),
   'unknown-tenant': unauthorized('unknown tenant'),
@@ -56,8 +56,8 @@ function unauthorized(error: string) {
 }
 
 function unavailable(error: string, retryAfterS: number) {
-  const fields = { 'Retry-After': String(retryAfterS) }
-  return { status: 503, error, kind: 'request', fields } as const
+  const headers = { 'Retry-After': String(retryAfterS) }
+  return { status: 503, error, kind: 'request', headers } as const
 }
 
 function forbidden(error: string) {
@@ -82,7 +82,7 @@ export interface FailedClaim {
 }
 
 /** Builds the denial for a token whose tenant claim differs from `expected`. */
-export function foreignTenant({ tenantId: found, subject }: Grant, expected: string): Denied {
+export function denyWrongTenant({ tenantId: found, subject }: Grant, expected: string): Denied {
   return {
     refused: 'unknown-tenant',
     failed: { claim: 'piko.tenant_id', found, expected, subject },
@@ -93,12 +93,12 @@ export function foreignTenant({ tenantId: found, subject }: Grant, expected: str
  * Builds the denial for a share link token used in the wrong place, or for an ordinary token used
  * as a share link.
  */
-export function misplacedLink({ link: found, subject }: Grant, expected: string): Denied {
+export function denyMisusedLink({ link: found, subject }: Grant, expected: string): Denied {
   return { refused: 'invalid-token', failed: { claim: 'piko.link', found, expected, subject } }
 }
 
 /** Builds the denial for a token whose grant does not cover the endpoint. */
-export function notPermitted(grant: Grant, scope: Scope, expected: string): Denied {
+export function denyEndpoint(grant: Grant, scope: Scope, expected: string): Denied {
   const claim = `piko.${scope} or piko.endpoints`
   const failed = { claim, found: grant[scope], expected, subject: grant.subject }
   return { refused: 'endpoint-not-permitted', failed }
@@ -107,6 +107,6 @@ export function notPermitted(grant: Grant, scope: Scope, expected: string): Deni
 /**
  * Whether the response rejects an invalid token. Well-behaved clients rarely send invalid tokens.
  */
-export function refusesBadToken(response: object | undefined): boolean {
+export function isBadTokenResponse(response: object | undefined): boolean {
   return response !== undefined && BAD_TOKEN in response
 }

@@ -1,6 +1,6 @@
 import { isObject } from '../std/shape.ts'
 import type { CallerSettings } from './caller-settings.ts'
-import { aliasesOf, type Claims } from './claims.ts'
+import { getAliases, type Claims } from './claims.ts'
 import { readHosts } from './host-grant.ts'
 import { isLink, readLink } from './link-claim.ts'
 
@@ -75,45 +75,50 @@ export interface GrantContext {
  * absent `endpoints` allows no endpoints. Other values of `admin` are ignored, as in the Go Piko.
  */
 export function readGrant(claims: Claims, context: GrantContext): Grant | undefined {
-  if (isLink(claims)) return linkGrant(claims, context)
+  if (isLink(claims)) return readLinkGrant(claims, context)
   const { piko = {} } = claims
   if (!isObject(piko)) return undefined
   const { endpoints, listen, connect, hosts, targets, admin, tenant_id: tenantId } = piko
   const lists = [endpoints, listen, connect, hosts, targets]
-  if (!lists.every((list) => list === undefined || list === null || isTexts(list))) return undefined
+  if (!lists.every((list) => list === undefined || list === null || isStringArray(list)))
+    return undefined
   if (tenantId !== undefined && typeof tenantId !== 'string') return undefined
   const adminScope = admin === 'read' || admin === 'write' ? admin : undefined
-  const isScoped = isTexts(listen) || isTexts(connect) || adminScope !== undefined
-  const named = isTexts(endpoints) && endpoints.length > 0 ? endpoints : undefined
-  const both = named ?? (context.requireEndpoints || isScoped ? [] : undefined)
+  const isScoped = isStringArray(listen) || isStringArray(connect) || adminScope !== undefined
+  const listedEndpoints = isStringArray(endpoints) && endpoints.length > 0 ? endpoints : undefined
+  const defaultEndpoints =
+    listedEndpoints ?? (context.requireEndpoints || isScoped ? [] : undefined)
   return {
-    listen: isTexts(listen) ? listen : both,
-    connect: isTexts(connect) ? connect : both,
-    hosts: isTexts(hosts) ? readHosts(hosts) : [],
-    targets: isTexts(targets) ? targets : undefined,
+    listen: isStringArray(listen) ? listen : defaultEndpoints,
+    connect: isStringArray(connect) ? connect : defaultEndpoints,
+    hosts: isStringArray(hosts) ? readHosts(hosts) : [],
+    targets: isStringArray(targets) ? targets : undefined,
     admin: adminScope,
     tenantId: tenantId === '' ? undefined : tenantId,
-    ...namesOf(claims, context),
+    ...readTokenIdentity(claims, context),
   }
 }
 
-function linkGrant(claims: Claims, context: GrantContext): Grant | undefined {
-  const read = readLink(claims)
-  if (read === undefined) return undefined
-  const { host, endpointId, tenantId } = read
-  const nothingElse = { listen: [], hosts: [], targets: [], admin: undefined }
-  const names = namesOf(claims, context)
-  return { link: host, connect: [endpointId], tenantId, ...nothingElse, ...names }
+function readLinkGrant(claims: Claims, context: GrantContext): Grant | undefined {
+  const linkClaim = readLink(claims)
+  if (linkClaim === undefined) return undefined
+  const { host, endpointId, tenantId } = linkClaim
+  const noOtherPermissions = { listen: [], hosts: [], targets: [], admin: undefined }
+  const identity = readTokenIdentity(claims, context)
+  return { link: host, connect: [endpointId], tenantId, ...noOtherPermissions, ...identity }
 }
 
 /** Extracts the part of a grant that identifies the token and its lifetime. */
-export function namesOf(
+export function readTokenIdentity(
   claims: Claims,
   { keyFingerprint, leewayMs = 0 }: GrantContext,
-  chosen?: CallerSettings,
+  callerSettings?: CallerSettings,
 ) {
   const { exp, iat, sub, jti } = claims
-  const aliases = aliasesOf(claims, chosen && [chosen.nameClaim, chosen.emailClaim])
+  const aliases = getAliases(
+    claims,
+    callerSettings && [callerSettings.nameClaim, callerSettings.emailClaim],
+  )
   return {
     aliases: aliases.length === 0 ? undefined : aliases,
     subject: typeof sub === 'string' ? sub : undefined,
@@ -139,6 +144,6 @@ export function matches(pattern: string, endpointId: string): boolean {
     : endpointId === pattern
 }
 
-function isTexts(value: unknown): value is readonly string[] {
+function isStringArray(value: unknown): value is readonly string[] {
   return Array.isArray(value) && value.every((item) => typeof item === 'string')
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { ANY_HOST, covers, readHosts } from './host-grant.ts'
+import { ANY_HOST, coversHost, readHosts } from './host-grant.ts'
 
 test.each([
   ['app.example.com', 'app.example.com', true],
@@ -13,11 +13,11 @@ test.each([
   ['example.com', 'app.example.com', false],
   ['https://app.example.com', 'app.example.com', false],
 ])('a token for the host %s allows claiming %s: %s', (pattern, host, isPermitted) => {
-  expect(covers(readHosts([pattern]), host)).toBe(isPermitted)
+  expect(coversHost(readHosts([pattern]), host)).toBe(isPermitted)
 })
 
 test('an empty pattern list allows no host, and a single-label name needs an exact match', () => {
-  expect(covers([], 'app.example.com')).toBe(false)
-  expect(covers(['*.com'], 'localhost')).toBe(false)
-  expect(covers(ANY_HOST, 'localhost')).toBe(true)
+  expect(coversHost([], 'app.example.com')).toBe(false)
+  expect(coversHost(['*.com'], 'localhost')).toBe(false)
+  expect(coversHost(ANY_HOST, 'localhost')).toBe(true)
 })

@@ -12,7 +12,9 @@ export function readHosts(hosts: readonly string[]): readonly string[] {
  * Whether any pattern allows claiming `host`, which may itself be a wildcard: `*.example.com`
  * allows both `*.example.com` and `app.example.com`.
  */
-export function covers(patterns: readonly string[], host: string): boolean {
-  const above = `*${host.slice(Math.max(0, host.indexOf('.')))}`
-  return patterns.some((pattern) => pattern === '*' || pattern === host || pattern === above)
+export function coversHost(patterns: readonly string[], host: string): boolean {
+  const parentWildcard = `*${host.slice(Math.max(0, host.indexOf('.')))}`
+  return patterns.some(
+    (pattern) => pattern === '*' || pattern === host || pattern === parentWildcard,
+  )
 }

@@ -3,7 +3,7 @@ import type { SecretText } from '../config/schema/secret-text.ts'
 import { ClientTls } from '../net/tls/client-tls.ts'
 import { describeError } from '../std/errors.ts'
 import { type IssuerMetadata, metadataUrls, readMetadata } from './issuer-metadata.ts'
-import { type DocumentAccess, readDocument } from './jwks-document.ts'
+import { type FetchOptions, readDocument } from './jwks-document.ts'
 
 /** Where and how to fetch an issuer's keys. */
 export interface IssuerLocation {
@@ -18,12 +18,12 @@ export interface IssuerLocation {
 }
 
 /** Returns the first URL to fetch: the key set if configured, otherwise the issuer's metadata. */
-export function firstUrlOf({ issuer, jwksUrl = '' }: IssuerLocation): URL {
+export function getInitialUrl({ issuer, jwksUrl = '' }: IssuerLocation): URL {
   return jwksUrl === '' ? metadataUrls(issuer)[0] : new URL(jwksUrl)
 }
 
 /** The raw key set document, and the metadata used to discover it. */
-export interface KeySetText {
+export interface FetchedKeySet {
   readonly text: string
   readonly metadata?: IssuerMetadata
 }
@@ -35,18 +35,19 @@ export interface KeySetText {
 export async function readIssuerKeys(
   location: IssuerLocation,
   timeoutMs: number,
-): Promise<KeySetText> {
+): Promise<FetchedKeySet> {
   const { issuer, jwksUrl = '', rootCas = '', token } = location
-  const first = firstUrlOf(location)
-  const tls = rootCas === '' ? location.tls?.current : trusting(rootCas)
-  const accessTo = ({ origin }: URL): DocumentAccess => ({
+  const initialUrl = getInitialUrl(location)
+  const tls = rootCas === '' ? location.tls?.current : loadRootCas(rootCas)
+  const getFetchOptions = ({ origin }: URL): FetchOptions => ({
     tls,
-    token: token?.isSet === true && origin === first.origin ? token.reveal() : undefined,
+    token: token?.isSet === true && origin === initialUrl.origin ? token.reveal() : undefined,
   })
-  const read = async (url: URL): Promise<string> => readDocument(url, timeoutMs, accessTo(url))
-  if (jwksUrl !== '') return { text: await read(first) }
+  const read = async (url: URL): Promise<string> =>
+    readDocument(url, timeoutMs, getFetchOptions(url))
+  if (jwksUrl !== '') return { text: await read(initialUrl) }
   const metadata = await readMetadata(issuer, read)
-  const url = keySetUrlIn(metadata, issuer)
+  const url = parseJwksUri(metadata, issuer)
   try {
     return { text: await read(url), metadata }
   } catch (cause) {
@@ -54,14 +55,14 @@ export async function readIssuerKeys(
   }
 }
 
-function keySetUrlIn({ jwks_uri: uri }: IssuerMetadata, issuer: string): URL {
+function parseJwksUri({ jwks_uri: uri }: IssuerMetadata, issuer: string): URL {
   if (typeof uri !== 'string' || !URL.canParse(uri)) throw new Error('the metadata has no jwks_uri')
   const url = new URL(uri)
   if (url.protocol === 'https:' || url.protocol === new URL(issuer).protocol) return url
   throw new Error('the jwks_uri of the metadata is not https')
 }
 
-function trusting(path: string): ClientTls {
+function loadRootCas(path: string): ClientTls {
   const content = readText(path)
   if ('refused' in content) throw new Error(`${path} ${content.refused}`)
   return new ClientTls({ rootCas: content.text })

@@ -9,7 +9,7 @@ export interface IssuerMetadata extends Readonly<Record<string, unknown>> {
 }
 
 /** Error code for metadata whose issuer does not match the configured one. */
-export const OTHER_ISSUER = 'other-issuer'
+export const ISSUER_MISMATCH = 'other-issuer'
 
 const ENTRA = 'https://login.microsoftonline.com/'
 const OPENID = '/.well-known/openid-configuration'
@@ -20,7 +20,7 @@ const OAUTH = '/.well-known/oauth-authorization-server'
  * domain name, and Azure AD B2C metadata under a policy name. In both cases the metadata identifies
  * the issuer by tenant id.
  */
-const WITH_ALIASES = /^https:\/\/(?:login\.microsoftonline\.com|[\w.-]+\.b2clogin\.com)\//
+const ALIASED_ISSUERS = /^https:\/\/(?:login\.microsoftonline\.com|[\w.-]+\.b2clogin\.com)\//
 
 /**
  * Returns the candidate metadata URLs in the order to try them. OpenID Connect Discovery §4 appends
@@ -28,11 +28,11 @@ const WITH_ALIASES = /^https:\/\/(?:login\.microsoftonline\.com|[\w.-]+\.b2clogi
  * path. An issuer that is already a well-known URL is used as is.
  */
 export function metadataUrls(issuer: string): [URL, ...URL[]] {
-  if (isOfMetadata(issuer)) return [new URL(issuer)]
+  if (isMetadataUrl(issuer)) return [new URL(issuer)]
   const { origin, pathname } = new URL(issuer)
   const path = pathname.replace(/\/$/, '')
-  const others = path === '' ? [OAUTH] : [OAUTH + path, OPENID + path, path + OAUTH]
-  return [new URL(origin + path + OPENID), ...others.map((each) => new URL(origin + each))]
+  const fallbackPaths = path === '' ? [OAUTH] : [OAUTH + path, OPENID + path, path + OAUTH]
+  return [new URL(origin + path + OPENID), ...fallbackPaths.map((each) => new URL(origin + each))]
 }
 
 /**
@@ -42,7 +42,7 @@ export function metadataUrls(issuer: string): [URL, ...URL[]] {
 export async function readMetadata(
   issuer: string,
   read: (url: URL) => Promise<string>,
-  takesAllTenants = false,
+  allowMultiTenant = false,
 ): Promise<IssuerMetadata> {
   const misses: string[] = []
   let mismatch: Error | undefined
@@ -50,11 +50,11 @@ export async function readMetadata(
     try {
       const document = parseJson(await read(url))
       if (isMetadata(document)) {
-        const isTaken = isForAllTenants(document.issuer)
-          ? takesAllTenants && issuer.startsWith(ENTRA)
-          : isOf(issuer, document.issuer)
-        if (isTaken) return document
-        mismatch ??= otherIssuer(issuer, document.issuer)
+        const isAccepted = isMultiTenantIssuer(document.issuer)
+          ? allowMultiTenant && issuer.startsWith(ENTRA)
+          : issuerMatches(issuer, document.issuer)
+        if (isAccepted) return document
+        mismatch ??= issuerMismatchError(issuer, document.issuer)
       } else misses.push(`${url.pathname}: it names no issuer`)
     } catch (error) {
       const code = errorCode(error)
@@ -68,7 +68,7 @@ export async function readMetadata(
 /**
  * Returns the issuer as written and, if it is a URL, also with its trailing slash added or removed.
  */
-export function spellingsOf(issuer: string): string[] {
+export function getIssuerSpellings(issuer: string): string[] {
   if (!/^https?:\/\//.test(issuer)) return [issuer]
   return [issuer, issuer.endsWith('/') ? issuer.slice(0, -1) : `${issuer}/`]
 }
@@ -77,7 +77,7 @@ function isMetadata(document: unknown): document is IssuerMetadata {
   return isObject(document) && typeof document['issuer'] === 'string'
 }
 
-function isOfMetadata(url: string): boolean {
+function isMetadataUrl(url: string): boolean {
   return url.includes('/.well-known/')
 }
 
@@ -86,11 +86,11 @@ function isOfMetadata(url: string): boolean {
  * require them to be identical, so that one issuer cannot impersonate another. Issuers that differ
  * only in a trailing slash share a metadata URL and are treated as equal.
  */
-function isOf(expected: string, found: string): boolean {
-  if (!URL.canParse(found)) return false
+function issuerMatches(expected: string, actual: string): boolean {
+  if (!URL.canParse(actual)) return false
   const { href } = new URL(expected)
-  if (isOfMetadata(expected) || WITH_ALIASES.test(href)) return true
-  return spellingsOf(href).includes(new URL(found).href)
+  if (isMetadataUrl(expected) || ALIASED_ISSUERS.test(href)) return true
+  return getIssuerSpellings(href).includes(new URL(actual).href)
 }
 
 /**
@@ -98,15 +98,15 @@ function isOf(expected: string, found: string): boolean {
  * their own tenant id in place of `{tenantid}`. Anyone can create an Entra tenant and name its
  * users and roles, so only the login feature accepts this issuer.
  */
-export function isForAllTenants(issuer: string): boolean {
+export function isMultiTenantIssuer(issuer: string): boolean {
   return issuer.includes('{tenantid}')
 }
 
-function otherIssuer(expected: string, found: string): Error {
-  const remedy = isForAllTenants(found)
+function issuerMismatchError(expected: string, actual: string): Error {
+  const hint = isMultiTenantIssuer(actual)
     ? '; that stands for all tenants of Entra, so put the id of yours into the issuer'
     : ''
-  const named = JSON.stringify(found.slice(0, 200))
-  const values = `expected ${JSON.stringify(expected)}, found ${named}`
-  return new CodedError(OTHER_ISSUER, `the metadata is of another issuer: ${values}${remedy}`)
+  const quotedIssuer = JSON.stringify(actual.slice(0, 200))
+  const values = `expected ${JSON.stringify(expected)}, found ${quotedIssuer}`
+  return new CodedError(ISSUER_MISMATCH, `the metadata is of another issuer: ${values}${hint}`)
 }

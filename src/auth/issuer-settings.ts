@@ -2,9 +2,9 @@ import { orFile, path } from '../config/schema/file-fields.ts'
 import { type ConfigOf, type Diagnostic, items, list, section } from '../config/schema/section.ts'
 import { bearerToken, choice, text, url } from '../config/schema/text-fields.ts'
 import { parseHostPattern } from '../net/http/host-pattern.ts'
-import { unusableAuthorities } from '../net/tls/settings.ts'
-import { callerFields, callerMistakes } from './caller-settings.ts'
-import { fillTemplate, parseTemplate, templateMistake } from './claim-template.ts'
+import { checkCaFile } from '../net/tls/settings.ts'
+import { callerFields, validateCallerSettings } from './caller-settings.ts'
+import { fillTemplate, parseTemplate, validateTemplate } from './claim-template.ts'
 
 const ISSUERS_MAX = 100
 
@@ -15,7 +15,7 @@ const mappingSection = section(
       isPairs: true,
       help:
         'Claims that a token must have, as in sub: system:serviceaccount:{ns}:{name}. A ' +
-          'placeholder captures part of the value, and a trailing * matches any suffix.',
+        'placeholder captures part of the value, and a trailing * matches any suffix.',
     }),
     listen: list({
       ifEmpty: 'harmless',
@@ -38,16 +38,16 @@ const mappingSection = section(
   {
     *check({ claims, listen, connect, hosts, tenant }) {
       if (claims.length === 0) yield { at: 'claims', text: "missing claims; sub: '*' matches all" }
-      const patterns = claims.map((pair) => conditionOf(pair)[1])
-      if (claims.some((pair) => conditionOf(pair).includes(''))) {
+      const patterns = claims.map((pair) => parseCondition(pair)[1])
+      if (claims.some((pair) => parseCondition(pair).includes(''))) {
         yield { at: 'claims', text: 'each of the claims needs a name and a value: sub: ci' }
       }
-      const known = patterns.flatMap((pattern) => parseTemplate(pattern).names)
+      const placeholders = patterns.flatMap((pattern) => parseTemplate(pattern).names)
       const templates = { claims: patterns, listen, connect, hosts, tenant: [tenant] }
-      for (const [at, texts] of Object.entries(templates)) {
-        for (const template of texts) {
-          const mistake = mistakeIn(template, at, known)
-          if (mistake !== undefined) yield { at, text: `${template} ${mistake}` }
+      for (const [at, sources] of Object.entries(templates)) {
+        for (const template of sources) {
+          const error = validateMappingTemplate(template, at, placeholders)
+          if (error !== undefined) yield { at, text: `${template} ${error}` }
         }
       }
     },
@@ -60,7 +60,8 @@ const issuerSection = section(
   {
     issuer: text({
       required: true,
-      help: "Value of the iss claim in this issuer's tokens. Without jwks_url, the keys are " +
+      help:
+        "Value of the iss claim in this issuer's tokens. Without jwks_url, the keys are " +
         'located through OIDC discovery.',
     }),
     audience: text({ required: true, help: 'Audience that the aud claim must contain.' }),
@@ -72,30 +73,34 @@ const issuerSection = section(
     rootCas: path({
       ifEmpty: 'harmless',
       followsFile: true,
-      help: 'PEM file of CA certificates to trust when fetching the keys, instead of the system CAs.',
+      help:
+        'PEM file of CA certificates to trust when fetching ' +
+        'the keys, instead of the system CAs.',
     }),
     ...orFile(
       'token',
       bearerToken({
-        help: 'Bearer token for fetching the keys. It is only sent to the origin of jwks_url or ' +
+        help:
+          'Bearer token for fetching the keys. It is only sent to the origin of jwks_url or ' +
           'issuer.',
       }),
     ),
     ...callerFields,
     mappings: items(mappingSection, {
       ifEmpty: 'harmless',
-      help: 'Rules that map token claims to permissions. The first match wins; a token that ' +
+      help:
+        'Rules that map token claims to permissions. The first match wins; a token that ' +
         'matches none has no permissions.',
     }),
   },
   {
     *check(settings) {
       const { issuer, jwksUrl, token, mappings } = settings
-      yield* callerMistakes(settings)
+      yield* validateCallerSettings(settings)
       if (mappings.length === 0) yield 'missing mappings: its tokens would permit nothing'
       if (jwksUrl === '' && !isDiscoverable(issuer)) {
-        const remedy = 'must be an https or http URL without user and query, or set jwks_url'
-        yield { at: 'issuer', text: `issuer ${remedy}` }
+        const hint = 'must be an https or http URL without user and query, or set jwks_url'
+        yield { at: 'issuer', text: `issuer ${hint}` }
       } else if (token.isSet && new URL(jwksUrl || issuer).protocol !== 'https:') {
         yield 'the token for the keys is only sent over https'
       }
@@ -103,7 +108,7 @@ const issuerSection = section(
         yield { at: 'jwks_url', text: 'jwks url cannot hold a password' }
       }
     },
-    checkFiles: ({ rootCas }) => unusableAuthorities(rootCas, 'root_cas'),
+    checkFiles: ({ rootCas }) => checkCaFile(rootCas, 'root_cas'),
   },
 )
 
@@ -118,16 +123,16 @@ export const issuerItems = items(issuerSection, {
   called: { noun: 'issuer', by: 'issuer' },
   help:
     'Issuers of workload tokens, such as Kubernetes or a CI service. Permissions come from ' +
-      'mappings, and the piko claim is ignored. Can be combined with the other keys.',
+    'mappings, and the piko claim is ignored. Can be combined with the other keys.',
 })
 
 /** Checks a port's issuers for duplicates, including of the issuer configured for its own keys. */
-export function* issuerMistakes(
+export function* validateIssuers(
   issuers: readonly IssuerConfig[],
-  ownIssuer: string,
+  localIssuer: string,
 ): Generator<Diagnostic> {
   if (issuers.length > ISSUERS_MAX) yield { at: 'issuers', text: `over ${ISSUERS_MAX} issuers` }
-  const seen = new Set([ownIssuer])
+  const seen = new Set([localIssuer])
   for (const { issuer } of issuers) {
     if (seen.has(issuer)) yield { at: 'issuers', text: `the issuer ${issuer} is defined twice` }
     seen.add(issuer)
@@ -135,7 +140,7 @@ export function* issuerMistakes(
 }
 
 /** Splits `name: pattern` into its two parts. Both may contain colons, as in `cognito:groups`. */
-export function conditionOf(pair: string): [claim: string, pattern: string] {
+export function parseCondition(pair: string): [claim: string, pattern: string] {
   const at = pair.indexOf(': ')
   return at < 0 ? [pair, ''] : [pair.slice(0, at), pair.slice(at + 2)]
 }
@@ -144,13 +149,17 @@ function isDiscoverable(issuer: string): boolean {
   return /^https?:\/\/[^?#@]+$/.test(issuer) && URL.canParse(issuer)
 }
 
-function mistakeIn(written: string, at: string, known: readonly string[]): string | undefined {
-  const template = parseTemplate(written)
-  const unknown = template.names.find((name) => !known.includes(name))
+function validateMappingTemplate(
+  source: string,
+  at: string,
+  placeholders: readonly string[],
+): string | undefined {
+  const template = parseTemplate(source)
+  const unknown = template.names.find((name) => !placeholders.includes(name))
   if (unknown !== undefined) return `has {${unknown}}, which none of the claims has`
-  const mistake = templateMistake(template)
-  if (mistake !== undefined) return mistake
-  const example = fillTemplate(template, new Map(known.map((name) => [name, 'a'])))
+  const error = validateTemplate(template)
+  if (error !== undefined) return error
+  const example = fillTemplate(template, new Map(placeholders.map((name) => [name, 'a'])))
   if (at === 'tenant') return /^[\w.-]*$/.test(example) ? undefined : 'is not the id of a tenant'
   if (at !== 'hosts') return example.slice(0, -1).includes('*') ? 'has * before its end' : undefined
   return example === '*' || parseHostPattern(example) !== undefined ? undefined : 'is not a host'

@@ -1,7 +1,7 @@
 import { unverifiedClaims } from '../net/http/token-claims.ts'
 import { ClaimMapping } from './claim-mapping.ts'
-import { type Grant, namesOf } from './grant.ts'
-import { spellingsOf } from './issuer-metadata.ts'
+import { type Grant, readTokenIdentity } from './grant.ts'
+import { getIssuerSpellings } from './issuer-metadata.ts'
 import type { IssuerConfig } from './issuer-settings.ts'
 import {
   type GrantReader,
@@ -23,58 +23,58 @@ export class IssuerVerifiers implements TokenVerifier {
    * is configured as a separate issuer.
    */
   private readonly bySpelling: ReadonlyMap<string, TokenVerifier>
-  private readonly own: TokenVerifier | undefined
+  private readonly fallback: TokenVerifier | undefined
 
   /** `fallback` holds the port's own keys and verifies tokens from any issuer not in `byIssuer`. */
   constructor(
     byIssuer: ReadonlyMap<string, TokenVerifier>,
-    own: TokenVerifier | undefined,
-    ownIssuer: string,
+    fallback: TokenVerifier | undefined,
+    fallbackIssuer: string,
   ) {
-    const spelled = [...byIssuer].flatMap(([issuer, verifier]) =>
-      spellingsOf(issuer).flatMap((each) =>
-        each === ownIssuer ? [] : [[each, verifier] as const],
+    const spellings = [...byIssuer].flatMap(([issuer, verifier]) =>
+      getIssuerSpellings(issuer).flatMap((each) =>
+        each === fallbackIssuer ? [] : [[each, verifier] as const],
       ),
     )
     this.byIssuer = byIssuer
-    this.bySpelling = new Map([...spelled, ...byIssuer])
-    this.own = own
+    this.bySpelling = new Map([...spellings, ...byIssuer])
+    this.fallback = fallback
   }
 
   async start(): Promise<void> {
-    await Promise.all([this.own, ...this.byIssuer.values()].map(async (each) => each?.start()))
+    await Promise.all([this.fallback, ...this.byIssuer.values()].map(async (each) => each?.start()))
   }
 
-  knows(token: string): boolean {
-    return (this.bySpelling.get(issuerOf(token)) ?? this.own)?.knows(token) === true
+  isCached(token: string): boolean {
+    return (this.bySpelling.get(peekIssuer(token)) ?? this.fallback)?.isCached(token) === true
   }
 
   hasKey(grant: Grant): boolean {
-    return this.own?.hasKey(grant) === true
+    return this.fallback?.hasKey(grant) === true
   }
 
   verify(token: string, address: string): Verdict | Promise<Verdict> {
-    const found = issuerOf(token)
-    const verifier = this.bySpelling.get(found) ?? this.own
+    const found = peekIssuer(token)
+    const verifier = this.bySpelling.get(found) ?? this.fallback
     if (verifier !== undefined) return verifier.verify(token, address)
-    return unknownIssuer(found, [...this.byIssuer.keys()])
+    return denyUnknownIssuer(found, [...this.byIssuer.keys()])
   }
 }
 
 /** Verifies the access tokens of a login provider. */
 export class ProviderVerifier {
-  private readonly configured: string
+  private readonly configuredIssuer: string
   private readonly keys: KeySource
   private readonly verifier: TokenVerifier
 
   constructor(
-    configured: string,
+    configuredIssuer: string,
     keys: KeySource,
-    verifierFor: (issuers: () => string[]) => TokenVerifier,
+    createVerifier: (issuers: () => string[]) => TokenVerifier,
   ) {
-    this.configured = configured
+    this.configuredIssuer = configuredIssuer
     this.keys = keys
-    this.verifier = verifierFor(() => this.tokenIssuers())
+    this.verifier = createVerifier(() => this.tokenIssuers())
   }
 
   /**
@@ -82,12 +82,12 @@ export class ProviderVerifier {
    * configured value until the metadata has loaded.
    */
   get issuer(): string {
-    return this.keys.metadata?.issuer ?? this.configured
+    return this.keys.metadata?.issuer ?? this.configuredIssuer
   }
 
   verify(token: string, address: string): Verdict | Promise<Verdict> {
-    const [found, expected] = [issuerOf(token), this.tokenIssuers()]
-    if (!expected.includes(found)) return unknownIssuer(found, expected)
+    const [found, expected] = [peekIssuer(token), this.tokenIssuers()]
+    if (!expected.includes(found)) return denyUnknownIssuer(found, expected)
     return this.verifier.verify(token, address)
   }
 
@@ -95,10 +95,10 @@ export class ProviderVerifier {
    * Returns the accepted `iss` values. AD FS uses a separate issuer for access tokens ([MS-OIDCE]).
    */
   private tokenIssuers(): string[] {
-    const named = this.keys.metadata?.['access_token_issuer']
-    return typeof named === 'string' && named !== ''
-      ? [named]
-      : issuersOf(this.configured, this.keys)
+    const accessTokenIssuer = this.keys.metadata?.['access_token_issuer']
+    return typeof accessTokenIssuer === 'string' && accessTokenIssuer !== ''
+      ? [accessTokenIssuer]
+      : getAcceptedIssuers(this.configuredIssuer, this.keys)
   }
 }
 
@@ -106,11 +106,11 @@ export class ProviderVerifier {
  * Returns the accepted `iss` values: the one in the metadata if available, otherwise the configured
  * issuer with or without a trailing slash.
  */
-export function issuersOf(configured: string, { metadata }: KeySource): string[] {
-  return metadata === undefined ? spellingsOf(configured) : [metadata.issuer]
+export function getAcceptedIssuers(configuredIssuer: string, { metadata }: KeySource): string[] {
+  return metadata === undefined ? getIssuerSpellings(configuredIssuer) : [metadata.issuer]
 }
 
-function unknownIssuer(found: string, expected: readonly string[]): Verdict {
+function denyUnknownIssuer(found: string, expected: readonly string[]): Verdict {
   return { refused: 'invalid-token', failed: { claim: UNKNOWN_ISSUER, found, expected } }
 }
 
@@ -121,14 +121,14 @@ function unknownIssuer(found: string, expected: readonly string[]): Verdict {
 export const UNKNOWN_ISSUER = 'iss (unverified)'
 
 /** Returns a GrantReader that applies the issuer's first matching mapping. */
-export function mappedGrants(settings: IssuerConfig): GrantReader {
+export function createMappedGrantReader(settings: IssuerConfig): GrantReader {
   const mappings = settings.mappings.map((mapping) => new ClaimMapping(mapping))
   return (claims, context) => {
     for (const mapping of mappings) {
-      const permissions = mapping.permissionsOf(claims)
+      const permissions = mapping.getPermissions(claims)
       if (permissions === undefined) continue
-      const names = namesOf(claims, context, settings)
-      return { ...names, ...permissions, isMapped: true, callerSettings: settings }
+      const identity = readTokenIdentity(claims, context, settings)
+      return { ...identity, ...permissions, isMapped: true, callerSettings: settings }
     }
     const expected = 'claims that a mapping of its issuer matches'
     return { refused: 'unmapped-token', failed: { claim: 'sub', found: claims['sub'], expected } }
@@ -136,7 +136,7 @@ export function mappedGrants(settings: IssuerConfig): GrantReader {
 }
 
 /** Returns the unverified `iss` claim, or '' if it is missing or the token is malformed. */
-function issuerOf(token: string): string {
+function peekIssuer(token: string): string {
   if (token.length > TOKEN_CHARACTERS_MAX) return ''
   const { iss } = unverifiedClaims(token)
   return typeof iss === 'string' ? iss : ''

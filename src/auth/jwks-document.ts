@@ -4,9 +4,9 @@ import { readText as readFileText } from '../config/schema/read-text.ts'
 import { readText, sendRequest } from '../net/outbound/http-request.ts'
 import type { ClientTls } from '../net/tls/client-tls.ts'
 import { CodedError } from '../std/errors.ts'
-import { unwrapped } from '../std/key-text.ts'
+import { unquote } from '../std/key-text.ts'
 import { isObject } from '../std/shape.ts'
-import { keyOfJwk, type VerificationKey } from './verification-key.ts'
+import { parseJwk, type VerificationKey } from './verification-key.ts'
 
 /** Real key sets are a few kilobytes. */
 const DOCUMENT_BYTES_MAX = 256 * 1024
@@ -18,7 +18,7 @@ const KEYS_MAX = 100
 const ACCEPT = 'application/jwk-set+json, application/json, */*;q=0.1'
 
 /** Options for fetching a key set or metadata document. */
-export interface DocumentAccess {
+export interface FetchOptions {
   readonly tls?: ClientTls | undefined
   readonly token?: string | undefined
   readonly bytesMax?: number
@@ -32,7 +32,7 @@ export interface DocumentAccess {
 export async function readDocument(
   url: URL,
   timeoutMs: number,
-  { tls, token, bytesMax = DOCUMENT_BYTES_MAX }: DocumentAccess = {},
+  { tls, token, bytesMax = DOCUMENT_BYTES_MAX }: FetchOptions = {},
 ): Promise<string> {
   if (url.protocol === 'file:') return readJwksFile(url)
   const signal = AbortSignal.timeout(timeoutMs)
@@ -76,15 +76,16 @@ export interface ParsedJwks {
  * can read the set could sign with them (RFC 7517 §9.2).
  */
 export function parseJwks(text: string, isPublished = false): ParsedJwks {
-  const members = membersOf(text)
-  if (members.length > KEYS_MAX) throw new Error(`it has more than ${KEYS_MAX} keys`)
+  const jwks = parseJwkList(text)
+  if (jwks.length > KEYS_MAX) throw new Error(`it has more than ${KEYS_MAX} keys`)
   const keys: VerificationKey[] = []
   const unusable: string[] = []
-  members.forEach((member, index) => {
-    const key = isObject(member) ? keyOfJwk(member) : { unusable: 'it is not an object' }
+  jwks.forEach((jwk, index) => {
+    const key = isObject(jwk) ? parseJwk(jwk) : { unusable: 'it is not an object' }
     if (key === undefined) return
-    if ('unusable' in key) unusable.push(`${nameOf(member, index)}: ${key.unusable}`)
-    else if (isPublished && hasSecret(member)) unusable.push(`${nameOf(member, index)}: ${SECRET}`)
+    if ('unusable' in key) unusable.push(`${describeJwk(jwk, index)}: ${key.unusable}`)
+    else if (isPublished && hasSecret(jwk))
+      unusable.push(`${describeJwk(jwk, index)}: ${SECRET_KEY_REASON}`)
     else keys.push(key)
   })
   if (keys.length === 0 && unusable.length > 0)
@@ -92,29 +93,29 @@ export function parseJwks(text: string, isPublished = false): ParsedJwks {
   return { keys, unusable }
 }
 
-const SECRET = 'it is an HMAC key or a private key'
+const SECRET_KEY_REASON = 'it is an HMAC key or a private key'
 
-function hasSecret(member: unknown): boolean {
-  return isObject(member) && (member['kty'] === 'oct' || 'd' in member)
+function hasSecret(jwk: unknown): boolean {
+  return isObject(jwk) && (jwk['kty'] === 'oct' || 'd' in jwk)
 }
 
 /** Identifies a key in log messages by its key id, or else by its position. */
-function nameOf(member: unknown, index: number): string {
-  const kid = isObject(member) ? member['kid'] : undefined
+function describeJwk(jwk: unknown, index: number): string {
+  const kid = isObject(jwk) ? jwk['kid'] : undefined
   return typeof kid === 'string' ? `key ${JSON.stringify(kid.slice(0, 100))}` : `key ${index + 1}`
 }
 
-function membersOf(text: string): readonly unknown[] {
+function parseJwkList(text: string): readonly unknown[] {
   const document = parseJson(text)
-  const members = isObject(document) ? document['keys'] : undefined
-  if (!Array.isArray(members)) throw new Error('it is not a key set')
-  return members
+  const jwks = isObject(document) ? document['keys'] : undefined
+  if (!Array.isArray(jwks)) throw new Error('it is not a key set')
+  return jwks
 }
 
 /** Parses JSON. Discards the parser's error message, which quotes the possibly secret input. */
 export function parseJson(text: string): unknown {
   try {
-    return JSON.parse(unwrapped(text))
+    return JSON.parse(unquote(text))
   } catch {
     throw new CodedError('not-json', 'it is not JSON')
   }

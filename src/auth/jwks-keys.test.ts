@@ -22,9 +22,9 @@ async function verifierAt(server: KeyServer, options: Partial<JwksOptions> = {})
     url: server.url,
     cacheTtlMs: 3_600_000,
     timeoutMs: 5_000,
-    lookAgainMs: 0,
+    refreshIntervalMs: 0,
     logger,
-    loaded: (isGood) => loads.push(isGood),
+    onLoad: (isGood) => loads.push(isGood),
     ...options,
   })
   onTestFinished(() => keys.close())
@@ -35,7 +35,7 @@ async function verifierAt(server: KeyServer, options: Partial<JwksOptions> = {})
     issuer: '',
     requireEndpoints: false,
     logger,
-    verified: () => {},
+    onVerified: () => {},
   })
   const outcome = async (key: SigningKey, kid?: string, sub = '', address = 'a') => {
     const verdict = await verifier.verify(await signToken(key, { sub }, kid), address)
@@ -72,7 +72,7 @@ test('after key rotation, the new key is accepted immediately and the old one is
 test('refreshes triggered by unknown key ids are rate limited', async () => {
   const server = await KeyServer.start()
   server.serve({ a: first })
-  const { outcome } = await verifierAt(server, { lookAgainMs: 3_600_000 })
+  const { outcome } = await verifierAt(server, { refreshIntervalMs: 3_600_000 })
   expect(await outcome(second, 'b')).toBe('invalid-token')
   const wrong = ['c', 'd', 'e'].map(async (kid) => outcome(second, kid, kid))
   expect(new Set(await Promise.all(wrong))).toEqual(new Set(['unknown-key']))
@@ -124,7 +124,7 @@ const rsa1024 = { kty: 'RSA', e: 'AQAB', n: Buffer.alloc(128, 0xab).toString('ba
 test('clients with unknown key ids do not prevent other clients from using a new key', async () => {
   const server = await KeyServer.start()
   server.serve({ a: first })
-  const { outcome } = await verifierAt(server, { lookAgainMs: 1 })
+  const { outcome } = await verifierAt(server, { refreshIntervalMs: 1 })
   expect(await outcome(second, 'x', 'stranger', 'b')).toBe('invalid-token')
   server.serve({ a: first, b: second })
   // Too soon for another load, even for another address: the error is retryable.
@@ -134,9 +134,9 @@ test('clients with unknown key ids do not prevent other clients from using a new
 test('a client IP triggers one refresh per interval, but other IPs can trigger one soon after', async () => {
   const server = await KeyServer.start()
   server.serve({ a: first })
-  const { keys } = await verifierAt(server, { lookAgainMs: 3_600_000 })
-  expect(await keys.lookAgain('a')).toBe('looked')
-  expect([await keys.lookAgain('a'), await keys.lookAgain('b')]).toEqual(['paused', 'paused'])
+  const { keys } = await verifierAt(server, { refreshIntervalMs: 3_600_000 })
+  expect(await keys.refresh('a')).toBe('looked')
+  expect([await keys.refresh('a'), await keys.refresh('b')]).toEqual(['paused', 'paused'])
   expect(server.asked).toBe(2)
 })
 

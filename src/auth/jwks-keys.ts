@@ -1,11 +1,16 @@
 import type { Logger } from '../log/logger.ts'
 import { Backoff } from '../std/backoff.ts'
 import { describeError } from '../std/errors.ts'
-import { type IssuerLocation, type KeySetText, readIssuerKeys } from './issuer-keys.ts'
+import { type IssuerLocation, type FetchedKeySet, readIssuerKeys } from './issuer-keys.ts'
 import type { IssuerMetadata } from './issuer-metadata.ts'
 import { parseJwks, readDocument } from './jwks-document.ts'
-import { fittingKeys, type KeySource, type LookOutcome } from './key-source.ts'
-import { fewerThan, HMAC_BYTES_MIN, isShorter, type VerificationKey } from './verification-key.ts'
+import { findMatchingKeys, type KeySource, type RefreshOutcome } from './key-source.ts'
+import {
+  describeTooShort,
+  HMAC_BYTES_MIN,
+  isSecretShorterThan,
+  type VerificationKey,
+} from './verification-key.ts'
 
 export interface JwksOptions {
   readonly url: URL
@@ -21,15 +26,15 @@ export interface JwksOptions {
   readonly timeoutMs: number
   readonly logger: Logger
   /** Called after every attempt. */
-  readonly loaded: (isGood: boolean) => void
+  readonly onLoad: (succeeded: boolean) => void
   /** Minimum interval between refreshes triggered by unknown key ids from the same client IP. */
-  readonly lookAgainMs?: number
+  readonly refreshIntervalMs?: number
 }
 
-const LOOK_AGAIN_MS = 5_000
+const CLIENT_REFRESH_INTERVAL_MS = 5_000
 
 /** Minimum interval between refreshes triggered by unknown key ids, across all clients. */
-const LOOK_FOR_ALL_MS = 1_000
+const GLOBAL_REFRESH_INTERVAL_MS = 1_000
 
 /** Backoff for retrying a failed load. */
 const RETRY = { minMs: 1_000, maxMs: 60_000, jitter: 0.1 }
@@ -55,12 +60,12 @@ export class JwksKeys implements KeySource {
   metadata: IssuerMetadata | undefined
   private text: string | undefined
   private loading: Promise<boolean> | undefined
-  private lastIsGood = false
-  private lookedAgainMs = Number.NEGATIVE_INFINITY
+  private lastLoadSucceeded = false
+  private lastRefreshMs = Number.NEGATIVE_INFINITY
   /**
    * Maps each client IP to the time it last triggered a refresh, for as long as it is rate limited.
    */
-  private readonly lookedFor = new Map<string, number>()
+  private readonly refreshTimesByClient = new Map<string, number>()
   private timer: NodeJS.Timeout | undefined
   private closed = false
   version = 0
@@ -75,9 +80,9 @@ export class JwksKeys implements KeySource {
    */
   async start(): Promise<void> {
     const { url } = this.options
-    const isGood = await this.load()
-    if (!isGood && url.protocol === 'file:')
-      throw new Error(`the key set ${this.shownUrl} is unusable`)
+    const succeeded = await this.load()
+    if (!succeeded && url.protocol === 'file:')
+      throw new Error(`the key set ${this.redactedUrl} is unusable`)
   }
 
   close(): void {
@@ -87,112 +92,114 @@ export class JwksKeys implements KeySource {
 
   /** Returns the key set's URL, its number of usable keys, and whether the last load succeeded. */
   status(): KeySetStatus {
-    return { url: this.shownUrl, keys: this.keys.length, loaded: this.lastIsGood }
+    return { url: this.redactedUrl, keys: this.keys.length, loaded: this.lastLoadSucceeded }
   }
 
   candidates(id: string | undefined, algorithm: string): readonly VerificationKey[] {
-    return fittingKeys(this.keys, id, algorithm)
+    return findMatchingKeys(this.keys, id, algorithm)
   }
 
-  async lookAgain(address: string): Promise<LookOutcome> {
-    const { lookAgainMs = LOOK_AGAIN_MS } = this.options
+  async refresh(address: string): Promise<RefreshOutcome> {
+    const { refreshIntervalMs = CLIENT_REFRESH_INTERVAL_MS } = this.options
     if (this.loading === undefined) {
       const nowMs = performance.now()
-      this.forgetLooks(nowMs - lookAgainMs)
-      if (this.lookedFor.has(address)) return this.lastIsGood ? 'paused' : 'failed'
+      this.pruneRefreshTimes(nowMs - refreshIntervalMs)
+      if (this.refreshTimesByClient.has(address))
+        return this.lastLoadSucceeded ? 'paused' : 'failed'
       // Clients with unknown key ids must not cause unlimited loads, nor delay the discovery of a
       // new key for other clients.
-      const pauseMs = Math.min(LOOK_FOR_ALL_MS, lookAgainMs)
-      if (nowMs - this.lookedAgainMs < pauseMs) return 'paused'
-      this.lookedAgainMs = nowMs
-      this.lookedFor.set(address, nowMs)
+      const intervalMs = Math.min(GLOBAL_REFRESH_INTERVAL_MS, refreshIntervalMs)
+      if (nowMs - this.lastRefreshMs < intervalMs) return 'paused'
+      this.lastRefreshMs = nowMs
+      this.refreshTimesByClient.set(address, nowMs)
     }
     return (await this.load()) ? 'looked' : 'failed'
   }
 
   /** Loads the key set now, regardless of its age. Resolves with whether the load succeeded. */
   async load(): Promise<boolean> {
-    this.loading ??= this.attempt().finally(() => {
+    this.loading ??= this.tryLoad().finally(() => {
       this.loading = undefined
     })
     return this.loading
   }
 
   /** The URL without userinfo and query, which may contain secrets. */
-  private get shownUrl(): string {
+  private get redactedUrl(): string {
     const { protocol, host, pathname } = this.options.url
     return `${protocol}//${host}${pathname}`
   }
 
   /** Removes refresh times up to `cutoffMs`. Relies on the map being in chronological order. */
-  private forgetLooks(untilMs: number): void {
-    for (const [address, lookedMs] of this.lookedFor) {
-      if (lookedMs > untilMs) return
-      this.lookedFor.delete(address)
+  private pruneRefreshTimes(cutoffMs: number): void {
+    for (const [address, refreshedAtMs] of this.refreshTimesByClient) {
+      if (refreshedAtMs > cutoffMs) return
+      this.refreshTimesByClient.delete(address)
     }
   }
 
-  private async attempt(): Promise<boolean> {
-    const { loaded } = this.options
+  private async tryLoad(): Promise<boolean> {
+    const { onLoad } = this.options
     clearTimeout(this.timer)
     try {
       const { text, metadata } = await this.read()
-      this.take(text)
+      this.updateKeys(text)
       this.metadata = metadata
-      this.lastIsGood = true
+      this.lastLoadSucceeded = true
     } catch (error) {
-      this.lastIsGood = false
+      this.lastLoadSucceeded = false
       this.warn(describeError(error))
     }
-    loaded(this.lastIsGood)
+    onLoad(this.lastLoadSucceeded)
     this.schedule()
-    return this.lastIsGood
+    return this.lastLoadSucceeded
   }
 
-  private async read(): Promise<KeySetText> {
+  private async read(): Promise<FetchedKeySet> {
     const { url, issuer, timeoutMs } = this.options
     return issuer ? readIssuerKeys(issuer, timeoutMs) : { text: await readDocument(url, timeoutMs) }
   }
 
-  private take(text: string): void {
+  private updateKeys(text: string): void {
     if (text === this.text) return
     const { keys, unusable } = parseJwks(text, this.options.issuer !== undefined)
-    this.keys = this.longEnough(keys)
+    this.keys = this.dropShortKeys(keys)
     this.text = text
     this.version += 1
-    const about = { url: this.shownUrl, keys: this.keys.length }
-    this.options.logger.info('key set loaded', about)
-    if (keys.length === 0) this.options.logger.warn('key set is empty: no token is valid', about)
+    const logFields = { url: this.redactedUrl, keys: this.keys.length }
+    this.options.logger.info('key set loaded', logFields)
+    if (keys.length === 0)
+      this.options.logger.warn('key set is empty: no token is valid', logFields)
     if (unusable.length > 0) {
-      const more = { url: about.url, skipped: unusable.join('; ') }
-      this.options.logger.warn('key set has keys that cannot be used', more)
+      const warningFields = { url: logFields.url, skipped: unusable.join('; ') }
+      this.options.logger.warn('key set has keys that cannot be used', warningFields)
     }
   }
 
-  private longEnough(keys: readonly VerificationKey[]): readonly VerificationKey[] {
+  private dropShortKeys(keys: readonly VerificationKey[]): readonly VerificationKey[] {
     const { minKeyBytes = 0, logger } = this.options
-    const kept = keys.filter((key) => !isShorter(key, minKeyBytes))
+    const kept = keys.filter((key) => !isSecretShorterThan(key, minKeyBytes))
     if (kept.length === 0 && keys.length > 0)
-      throw new Error(`each of its keys ${fewerThan(minKeyBytes)}`)
-    if (keys.some((key) => isShorter(key, HMAC_BYTES_MIN))) {
-      const text = `an HMAC key of a key set ${fewerThan(HMAC_BYTES_MIN)}: it can be guessed`
-      logger.warn(text, { url: this.shownUrl, used: kept.length === keys.length })
+      throw new Error(`each of its keys ${describeTooShort(minKeyBytes)}`)
+    if (keys.some((key) => isSecretShorterThan(key, HMAC_BYTES_MIN))) {
+      const text = `an HMAC key of a key set ${describeTooShort(HMAC_BYTES_MIN)}: it can be guessed`
+      logger.warn(text, { url: this.redactedUrl, used: kept.length === keys.length })
     }
     return kept
   }
 
   private warn(reason: string): void {
-    const about = { url: this.shownUrl, reason, 'keys-kept': this.keys.length }
-    this.options.logger.warn('key set not loaded', about)
+    const logFields = { url: this.redactedUrl, reason, 'keys-kept': this.keys.length }
+    this.options.logger.warn('key set not loaded', logFields)
   }
 
   private schedule(): void {
     if (this.closed) return
     const { cacheTtlMs } = this.options
-    const delayMs = this.lastIsGood
+    const delayMs = this.lastLoadSucceeded
       ? cacheTtlMs * (1 - JITTER * Math.random())
       : Math.min(this.backoff.nextMs(), cacheTtlMs)
-    if (this.lastIsGood) this.backoff.reset()
+    if (this.lastLoadSucceeded) this.backoff.reset()
     this.timer = setTimeout(() => void this.load(), delayMs).unref()
   }
 }

@@ -3,7 +3,7 @@ import { makeSigningKey, signToken } from '../../test/support/token-keys.ts'
 import { RecordingLogger } from '../../test/support/recording-logger.ts'
 import { readGrant } from './grant.ts'
 import { JwtVerifier, type JwtVerifierOptions } from './jwt-verifier.ts'
-import type { KeySource, LookOutcome } from './key-source.ts'
+import type { KeySource, RefreshOutcome } from './key-source.ts'
 import { StaticKeys } from './key-sources.ts'
 import { ecdsaKey, hmacKey, type VerificationKey } from './verification-key.ts'
 
@@ -23,7 +23,7 @@ function start(options: Partial<JwtVerifierOptions> = {}) {
     issuer: '',
     requireEndpoints: false,
     logger,
-    verified: (way) => how.push(way),
+    onVerified: (way) => how.push(way),
     now: () => clock.nowMs,
     ...options,
   })
@@ -37,11 +37,11 @@ function start(options: Partial<JwtVerifierOptions> = {}) {
 test('a burst with one token needs one signature check, and later requests need none', async () => {
   const { verifier, outcome, how } = start()
   const token = await signToken(signer, { exp: NOW_S + 60 })
-  expect(verifier.knows(token)).toBe(false)
+  expect(verifier.isCached(token)).toBe(false)
   const burst = await Promise.all(Array.from({ length: 50 }, async () => outcome(token)))
   expect(new Set(burst)).toEqual(new Set(['in']))
   expect(how).toEqual(['signature'])
-  expect(verifier.knows(token)).toBe(true)
+  expect(verifier.isCached(token)).toBe(true)
   expect(verifier.verify(token, 'a')).not.toBeInstanceOf(Promise)
   expect(how).toEqual(['signature', 'cache'])
 })
@@ -121,7 +121,7 @@ test('if the keys cannot be loaded, all tokens get "unavailable" and the reason 
     start: async () => {},
     close: () => {},
     candidates: () => [],
-    lookAgain: async () => {
+    refresh: async () => {
       throw new Error('no disk')
     },
   }
@@ -131,8 +131,8 @@ test('if the keys cannot be loaded, all tokens get "unavailable" and the reason 
 })
 
 test('tokens waiting for a key refresh do not block tokens with a known key', async () => {
-  let answer: (outcome: LookOutcome) => void = () => {}
-  const answered = new Promise<LookOutcome>((resolve) => {
+  let answer: (outcome: RefreshOutcome) => void = () => {}
+  const answered = new Promise<RefreshOutcome>((resolve) => {
     answer = resolve
   })
   const known = ecdsaKey(signer.verifier)
@@ -142,7 +142,7 @@ test('tokens waiting for a key refresh do not block tokens with a known key', as
     start: async () => {},
     close: () => {},
     candidates: (id) => (id === 'known' ? [known] : []),
-    lookAgain: async () => answered,
+    refresh: async () => answered,
   }
   const { outcome } = start({ keys })
   const strange = await Promise.all(
@@ -170,8 +170,8 @@ test('a flood from one address is rejected as busy without blocking other addres
 })
 
 test('tokens waiting for a key refresh are evicted in favor of tokens from other addresses', async () => {
-  let answer: (outcome: LookOutcome) => void = () => {}
-  const answered = new Promise<LookOutcome>((resolve) => {
+  let answer: (outcome: RefreshOutcome) => void = () => {}
+  const answered = new Promise<RefreshOutcome>((resolve) => {
     answer = resolve
   })
   let known: readonly VerificationKey[] = []
@@ -181,7 +181,7 @@ test('tokens waiting for a key refresh are evicted in favor of tokens from other
     start: async () => {},
     close: () => {},
     candidates: (id) => (id === 'new' ? known : []),
-    lookAgain: async () => answered,
+    refresh: async () => answered,
   }
   const { outcome } = start({ keys })
   const strange = await Promise.all(
@@ -232,14 +232,17 @@ test.each([
   [{ nbf: NOW_S + 301 }, 'invalid-token', ['nbf', /T08:05:01/, /^not after .*T08:00:00/]],
   [{ nbf: 1e300 }, 'invalid-token', ['nbf', /e\+300/, /^not after/]],
   [{ piko: { listen: 'a' } }, 'invalid-token', ['piko', { listen: 'a' }, /lists of texts/]],
-])('the denial of %j reports the claim with its actual and expected values', async (claims, refused, values) => {
-  const { verifier } = start({ audience: 'piko', issuer: 'idp' })
-  const [claim, found, expected] = values.map((value) =>
-    value instanceof RegExp ? expect.stringMatching(value) : value,
-  )
-  const verdict = await verifier.verify(await signToken(signer, { ...GOOD, ...claims }), 'a')
-  expect(verdict).toEqual({ refused, failed: { claim, found, expected } })
-})
+])(
+  'the denial of %j reports the claim with its actual and expected values',
+  async (claims, refused, values) => {
+    const { verifier } = start({ audience: 'piko', issuer: 'idp' })
+    const [claim, found, expected] = values.map((value) =>
+      value instanceof RegExp ? expect.stringMatching(value) : value,
+    )
+    const verdict = await verifier.verify(await signToken(signer, { ...GOOD, ...claims }), 'a')
+    expect(verdict).toEqual({ refused, failed: { claim, found, expected } })
+  },
+)
 
 test("the leeway extends a token's validity at both ends, including for cached tokens", async () => {
   const { outcome, clock } = start({ leewayMs: 30_000 })

@@ -6,7 +6,7 @@ import type { Denied, RefusalReason } from './denial.ts'
 import { FairQueue } from '../std/fair-queue.ts'
 import type { Claims } from './claims.ts'
 import { type Grant, type GrantContext, readGrant } from './grant.ts'
-import type { KeySource, LookOutcome } from './key-source.ts'
+import type { KeySource, RefreshOutcome } from './key-source.ts'
 import { isLink, LINK_FORM } from './link-claim.ts'
 import { hashToken, TokenCache } from './token-cache.ts'
 import type { VerificationKey } from './verification-key.ts'
@@ -18,7 +18,7 @@ type Jose = Pick<typeof Library, 'decodeProtectedHeader' | 'jwtVerify'>
 export type Verdict = Grant | Denied
 
 /** The token verifier of a port or tenant. See JwtVerifier for the methods. */
-export type TokenVerifier = Pick<JwtVerifier, 'start' | 'knows' | 'hasKey' | 'verify'>
+export type TokenVerifier = Pick<JwtVerifier, 'start' | 'isCached' | 'hasKey' | 'verify'>
 
 /** Derives the grant from a token whose signature is valid. */
 export type GrantReader = (
@@ -45,14 +45,14 @@ export interface JwtVerifierOptions {
   readonly readGrant?: GrantReader
   readonly logger: Logger
   /** Called for each verified token. */
-  readonly verified: (how: 'cache' | 'signature') => void
+  readonly onVerified: (how: 'cache' | 'signature') => void
   /** Returns Unix time in ms. */
   readonly now?: () => number
 }
 
 const INVALID: Denied = { refused: 'invalid-token' }
 const BUSY: Denied = { refused: 'busy' }
-const ISSUERS_LINK: Denied = {
+const THIRD_PARTY_LINK_DENIAL: Denied = {
   refused: 'invalid-token',
   failed: { claim: 'piko.link', found: 'a link', expected: 'none in the token of an issuer' },
 }
@@ -64,7 +64,7 @@ interface Header {
 }
 
 /** A token that is being verified. */
-interface Checked {
+interface PendingToken {
   readonly token: string
   readonly hash: string
   readonly header: Header
@@ -103,14 +103,14 @@ export class JwtVerifier {
    * check.
    */
   private readonly pending = new Map<string, Promise<Verdict>>()
-  private readonly turns = new VerificationTurns()
+  private readonly limiter = new VerificationLimiter()
   /**
    * Tokens waiting for a key refresh. They have their own queue so that they do not block tokens
    * whose key is known.
    */
-  private readonly waiting = new FairQueue<() => void>(WAITING_MAX)
+  private readonly awaitingRefresh = new FairQueue<() => void>(WAITING_MAX)
   /** Keys that the library failed to use and that have already been logged. */
-  private readonly failed = new WeakSet<VerificationKey>()
+  private readonly unusableKeys = new WeakSet<VerificationKey>()
   private jose: Promise<Jose> | undefined
 
   constructor(options: JwtVerifierOptions) {
@@ -124,7 +124,7 @@ export class JwtVerifier {
   }
 
   /** Whether the token is cached, so that `verify` returns its verdict synchronously. */
-  knows(token: string): boolean {
+  isCached(token: string): boolean {
     return this.cache.get(hashToken(token), this.options.keys.version) !== undefined
   }
 
@@ -140,10 +140,10 @@ export class JwtVerifier {
   verify(token: string, address: string): Verdict | Promise<Verdict> {
     if (token.length > TOKEN_CHARACTERS_MAX) return INVALID
     const hash = hashToken(token)
-    const known = this.cache.get(hash, this.options.keys.version)
-    if (known !== undefined) {
-      this.options.verified('cache')
-      return known.expiresAtMs > this.now() ? known : this.expired(known)
+    const cachedGrant = this.cache.get(hash, this.options.keys.version)
+    if (cachedGrant !== undefined) {
+      this.options.onVerified('cache')
+      return cachedGrant.expiresAtMs > this.now() ? cachedGrant : this.denyExpired(cachedGrant)
     }
     if (!COMPACT.test(token)) return INVALID
     const pending = this.pending.get(hash)
@@ -153,23 +153,23 @@ export class JwtVerifier {
     return verdict
   }
 
-  private expired({ expiresAtMs, subject: sub }: Grant): Denied {
+  private denyExpired({ expiresAtMs, subject: sub }: Grant): Denied {
     const exp = (expiresAtMs - (this.options.leewayMs ?? 0)) / 1_000
-    return claimRefusal('exp', { exp, sub }, this.options, this.now())
+    return denyClaim('exp', { exp, sub }, this.options, this.now())
   }
 
   private async checkOnce(token: string, hash: string, address: string): Promise<Verdict> {
     try {
       const jose = await this.load()
-      const header = headerOf(jose, token)
+      const header = parseHeader(jose, token)
       if (header === undefined) return INVALID
-      const missing = await this.findKeys(header, address)
-      if (missing !== undefined) return missing
-      if (!(await this.turns.acquire(address))) return BUSY
+      const denial = await this.ensureMatchingKey(header, address)
+      if (denial !== undefined) return denial
+      if (!(await this.limiter.acquire(address))) return BUSY
       try {
         return await this.check(jose, { token, hash, header })
       } finally {
-        this.turns.release()
+        this.limiter.release()
       }
     } catch (error) {
       this.options.logger.error('token not verified', { reason: describeError(error) })
@@ -183,37 +183,40 @@ export class JwtVerifier {
    * Refreshes the keys if none matches the token's header. Returns a denial if there is still no
    * matching key.
    */
-  private async findKeys({ kid, alg }: Header, address: string): Promise<Denied | undefined> {
+  private async ensureMatchingKey(
+    { kid, alg }: Header,
+    address: string,
+  ): Promise<Denied | undefined> {
     const { keys } = this.options
     if (keys.candidates(kid, alg).length > 0) return undefined
-    const looked = await this.lookAgain(address)
-    if (looked === 'failed') return { refused: 'unavailable' }
-    if (looked === 'busy') return BUSY
+    const outcome = await this.refreshKeys(address)
+    if (outcome === 'failed') return { refused: 'unavailable' }
+    if (outcome === 'busy') return BUSY
     if (keys.candidates(kid, alg).length > 0) return undefined
-    return keyRefusal({ kid, alg }, keys.keys, looked === 'paused')
+    return denyKey({ kid, alg }, keys.keys, outcome === 'paused')
   }
 
-  private async lookAgain(address: string): Promise<LookOutcome | 'busy'> {
+  private async refreshKeys(address: string): Promise<RefreshOutcome | 'busy'> {
     let drop: () => void = () => {}
     const dropped = new Promise<'busy'>((resolve) => {
       drop = () => resolve('busy')
     })
-    const loser = this.waiting.add(address, drop)
-    loser?.()
-    if (loser === drop) return 'busy'
+    const evicted = this.awaitingRefresh.add(address, drop)
+    evicted?.()
+    if (evicted === drop) return 'busy'
     try {
-      return await Promise.race([this.options.keys.lookAgain(address), dropped])
+      return await Promise.race([this.options.keys.refresh(address), dropped])
     } finally {
-      this.waiting.remove(address, drop)
+      this.awaitingRefresh.remove(address, drop)
     }
   }
 
-  private async check(jose: Jose, { token, hash, header }: Checked): Promise<Verdict> {
-    const { keys, verified } = this.options
+  private async check(jose: Jose, { token, hash, header }: PendingToken): Promise<Verdict> {
+    const { keys, onVerified } = this.options
     // Read the version first, so that the result is not cached under keys that were rotated in
     // during verification.
     const { version } = keys
-    verified('signature')
+    onVerified('signature')
     for (const key of keys.candidates(header.kid, header.alg).slice(0, CANDIDATES_MAX)) {
       const verdict = await this.checkWith(jose, token, key)
       if (verdict === 'other-key') continue
@@ -242,24 +245,24 @@ export class JwtVerifier {
       })
       // Reject share links from third-party issuers: older releases ignore the `piko` claim in
       // these tokens and would accept them as bearer tokens.
-      if (read !== undefined && isLink(payload)) return ISSUERS_LINK
+      if (read !== undefined && isLink(payload)) return THIRD_PARTY_LINK_DENIAL
       const context = { requireEndpoints, keyFingerprint, leewayMs }
       const verdict = read?.(payload, context, protectedHeader) ?? readGrant(payload, context)
-      return verdict ?? claimRefusal('piko', payload, this.options, nowMs)
+      return verdict ?? denyClaim('piko', payload, this.options, nowMs)
     } catch (error) {
-      if (isClaimError(error)) return claimRefusal(error.claim, error.payload, this.options, nowMs)
-      return verdictOf(error) ?? this.passOver(verificationKey, error)
+      if (isClaimError(error)) return denyClaim(error.claim, error.payload, this.options, nowMs)
+      return errorToVerdict(error) ?? this.skipUnusableKey(verificationKey, error)
     }
   }
 
   /**
    * Logs once and skips a key that the library cannot use. Another key may still verify the token.
    */
-  private passOver(key: VerificationKey, error: unknown): 'other-key' {
-    if (this.failed.has(key)) return 'other-key'
-    this.failed.add(key)
-    const about = { 'key-id': key.id ?? '', reason: describeError(error) }
-    this.options.logger.warn('key cannot be used', about)
+  private skipUnusableKey(key: VerificationKey, error: unknown): 'other-key' {
+    if (this.unusableKeys.has(key)) return 'other-key'
+    this.unusableKeys.add(key)
+    const logFields = { 'key-id': key.id ?? '', reason: describeError(error) }
+    this.options.logger.warn('key cannot be used', logFields)
     return 'other-key'
   }
 
@@ -272,7 +275,7 @@ export class JwtVerifier {
 /**
  * Parses `kid` and `alg` from the token's header. They are untrusted and only used to select a key.
  */
-function headerOf(jose: Jose, token: string): Header | undefined {
+function parseHeader(jose: Jose, token: string): Header | undefined {
   try {
     const { kid, alg } = jose.decodeProtectedHeader(token)
     const isValid = typeof alg === 'string' && (kid === undefined || typeof kid === 'string')
@@ -291,7 +294,7 @@ function isClaimError(error: unknown): error is Library.errors.JWTClaimValidatio
 /**
  * Maps a library error to a verdict. Returns undefined if the error was not caused by the token.
  */
-function verdictOf(error: unknown): Verdict | 'other-key' | undefined {
+function errorToVerdict(error: unknown): Verdict | 'other-key' | undefined {
   const code = errorCode(error)
   if (code === 'ERR_JWS_SIGNATURE_VERIFICATION_FAILED') return 'other-key'
   if (code?.startsWith('ERR_J') === true) return INVALID
@@ -308,8 +311,8 @@ const RUNNING_MAX = 8
 const QUEUED_MAX = 256
 
 /** Limits concurrent signature checks. Queued tokens are served round-robin by client address. */
-class VerificationTurns {
-  private readonly waiting = new FairQueue<(isMine: boolean) => void>(QUEUED_MAX)
+class VerificationLimiter {
+  private readonly queue = new FairQueue<(isAcquired: boolean) => void>(QUEUED_MAX)
   private running = 0
 
   /**
@@ -322,20 +325,20 @@ class VerificationTurns {
       return true
     }
     return new Promise((resolve) => {
-      this.waiting.add(address, resolve)?.(false)
+      this.queue.add(address, resolve)?.(false)
     })
   }
 
   /** Releases a slot, handing it to the next queued token if there is one. */
   release(): void {
-    const next = this.waiting.next()
+    const next = this.queue.next()
     if (next === undefined) this.running -= 1
     else next(true)
   }
 }
 
 /** The settings that claims are validated against. */
-type Expectations = Pick<JwtVerifierOptions, 'audience' | 'issuer' | 'leewayMs'>
+type ClaimExpectations = Pick<JwtVerifierOptions, 'audience' | 'issuer' | 'leewayMs'>
 
 /**
  * A token that becomes valid within this time is worth retrying, since clock skew can be this
@@ -347,10 +350,10 @@ const EARLY_MAX_MS = 300_000
  * Builds the denial for a correctly signed token with an invalid claim, including the actual and
  * expected values.
  */
-function claimRefusal(
+function denyClaim(
   claim: string,
   claims: Readonly<Record<string, unknown>>,
-  { audience, issuer, leewayMs = 0 }: Expectations,
+  { audience, issuer, leewayMs = 0 }: ClaimExpectations,
   nowMs: number,
 ): Denied {
   const { [claim]: value, sub: subject } = claims
@@ -370,10 +373,11 @@ function claimRefusal(
   if (claim === 'piko') return denied('invalid-token', value, 'an object with lists of texts')
   if (typeof value !== 'number') return denied('invalid-token', value, 'a number of seconds')
   const valueMs = value * 1_000
-  const found = timeText(valueMs)
-  if (claim === 'exp') return denied('expired-token', found, `after ${timeText(nowMs - leewayMs)}`)
+  const found = formatTime(valueMs)
+  if (claim === 'exp')
+    return denied('expired-token', found, `after ${formatTime(nowMs - leewayMs)}`)
   const isSoon = valueMs - leewayMs - nowMs <= EARLY_MAX_MS
-  const expected = `not after ${timeText(nowMs + leewayMs)}`
+  const expected = `not after ${formatTime(nowMs + leewayMs)}`
   return denied(isSoon ? 'early-token' : 'invalid-token', found, expected)
 }
 
@@ -381,22 +385,22 @@ function claimRefusal(
  * Builds the denial for a token that matches no key. `mayBeNew` means that the key refresh was rate
  * limited, so the key may have been published since the last load.
  */
-function keyRefusal(
+function denyKey(
   { kid, alg }: { readonly kid: string | undefined; readonly alg: string },
   keys: readonly VerificationKey[],
   mayBeNew: boolean,
 ): Denied {
-  const named = keys.filter(({ id }) => id === undefined || kid === undefined || id === kid)
-  if (named.length === 0) {
+  const matchingKeys = keys.filter(({ id }) => id === undefined || kid === undefined || id === kid)
+  if (matchingKeys.length === 0) {
     const refused = mayBeNew ? 'unknown-key' : 'invalid-token'
     return { refused, failed: { claim: 'kid', found: kid, expected: keys.map(({ id }) => id) } }
   }
-  const expected = [...new Set(named.flatMap(({ algorithms }) => algorithms))]
+  const expected = [...new Set(matchingKeys.flatMap(({ algorithms }) => algorithms))]
   return { refused: 'invalid-token', failed: { claim: 'alg', found: alg, expected } }
 }
 
 /** Formats a time as ISO 8601, or as a number of seconds if it is outside the range of Date. */
-function timeText(timeMs: number): string {
+function formatTime(timeMs: number): string {
   const time = new Date(timeMs)
   return Number.isNaN(time.getTime()) ? String(timeMs / 1_000) : time.toISOString()
 }

@@ -4,7 +4,7 @@ import { makeSigningKey, publicJwk } from '../../test/support/token-keys.ts'
 import { RecordingLogger } from '../../test/support/recording-logger.ts'
 import { type KeySharer, KeySharing } from './key-sharing.ts'
 import { StaticKeys } from './key-sources.ts'
-import { ecdsaKey, hmacKey, keyOfJwk, rsaKey, type VerificationKey } from './verification-key.ts'
+import { ecdsaKey, hmacKey, parseJwk, rsaKey, type VerificationKey } from './verification-key.ts'
 
 const SECRET = 'a secret of more than thirty-two bytes'
 const ec = makeSigningKey('ES256')
@@ -17,12 +17,12 @@ function sharer(source: StaticKeys, { name = 'upstream', isSameSet = false } = {
 function sharingOf(admin: StaticKeys, ...sharers: readonly KeySharer[]) {
   const logger = new RecordingLogger()
   const sharing = new KeySharing(admin, sharers, logger)
-  sharing.look()
+  sharing.update()
   const warnings = () => logger.entries.map(({ fields }) => fields['shared-with'])
   return { sharing, warnings }
 }
 
-const jwkOf = (jwk: JsonWebKey): VerificationKey => keyOfJwk(jwk) as VerificationKey
+const jwkOf = (jwk: JsonWebKey): VerificationKey => parseJwk(jwk) as VerificationKey
 
 test.each([
   ['a secret', hmacKey(SECRET), hmacKey(SECRET)],

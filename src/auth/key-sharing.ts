@@ -33,7 +33,7 @@ export class KeySharing {
   private isAllShared = false
   /** The sum of all key source versions at the last comparison. Versions only increase. */
   private version = -1
-  private warned = ''
+  private lastWarnedNames = ''
 
   constructor(admin: KeySource, sharers: readonly KeySharer[], logger: Logger) {
     this.admin = admin
@@ -52,24 +52,24 @@ export class KeySharing {
 
   /** Removes a deleted tenant. Keys that it shared remain marked as shared. */
   remove(name: string): void {
-    const gone = this.sharers.get(name)
-    if (gone === undefined) return
-    this.compare(gone)
+    const removed = this.sharers.get(name)
+    if (removed === undefined) return
+    this.compare(removed)
     this.sharers.delete(name)
     this.version = -1
   }
 
   /** Whether a token with this key may have been issued for another port or a tenant. */
   isShared(fingerprint: string): boolean {
-    this.look()
+    this.update()
     return this.isAllShared || this.fingerprints.has(fingerprint)
   }
 
   /** Compares the keys again if any have changed, and warns about shared keys. */
-  look(): void {
+  update(): void {
     let { version } = this.admin
-    for (const named of this.sharers.values()) {
-      for (const { source } of named) version += source.version
+    for (const group of this.sharers.values()) {
+      for (const { source } of group) version += source.version
     }
     if (version === this.version) return
     this.version = version
@@ -88,22 +88,22 @@ export class KeySharing {
     this.fingerprints.add(fingerprint)
     if (this.fingerprints.size <= REMEMBERED_MAX) return
     for (const oldest of this.fingerprints) {
-      const isOwn = this.admin.keys.some((key) => key.fingerprint === oldest)
-      if (!isOwn) return void this.fingerprints.delete(oldest)
+      const isAdminKey = this.admin.keys.some((key) => key.fingerprint === oldest)
+      if (!isAdminKey) return void this.fingerprints.delete(oldest)
     }
   }
 
   private warn(sharers: readonly KeySharer[]): void {
-    const own = new Set(this.admin.keys.map(({ fingerprint }) => fingerprint))
+    const adminFingerprints = new Set(this.admin.keys.map(({ fingerprint }) => fingerprint))
     const names = sharers
       .filter(
         ({ isSameSet, source }) =>
-          isSameSet || source.keys.some(({ fingerprint }) => own.has(fingerprint)),
+          isSameSet || source.keys.some(({ fingerprint }) => adminFingerprints.has(fingerprint)),
       )
       .map(({ name }) => name)
       .join(', ')
-    if (names === '' || names === this.warned) return
-    this.warned = names
+    if (names === '' || names === this.lastWarnedNames) return
+    this.lastWarnedNames = names
     this.logger.warn('admin keys are shared; tokens need the claim piko.admin on the admin port', {
       'shared-with': names,
     })

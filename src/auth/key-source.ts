@@ -18,7 +18,7 @@ export interface KeySource {
   /** Keys that may have signed a token with this `kid` and `alg`. */
   candidates(id: string | undefined, algorithm: string): readonly VerificationKey[]
   /** Reloads the keys because none matches a token from this client IP. */
-  lookAgain(address: string): Promise<LookOutcome>
+  refresh(address: string): Promise<RefreshOutcome>
 }
 
 /**
@@ -28,10 +28,10 @@ export interface KeySource {
  * - `failed`: the keys could not be loaded, so the token may still be valid.
  * - `paused`: the refresh was rate limited; a later one may find the key.
  */
-export type LookOutcome = 'looked' | 'failed' | 'paused'
+export type RefreshOutcome = 'looked' | 'failed' | 'paused'
 
 /** Returns the keys that match a token's `kid` and `alg`. */
-export function fittingKeys(
+export function findMatchingKeys(
   keys: readonly VerificationKey[],
   id: string | undefined,
   algorithm: string,

@@ -21,7 +21,7 @@ async function start(setting: string, content: string) {
   const value = setting === 'jwks.endpoint' ? pathToFileURL(file).href : file
   const { auth } = loadConfig(root, { argv: [`--auth.${setting}=${value}`] })
   const logger = new RecordingLogger()
-  const sources = new KeySources({ logger, loaded: () => {}, changed: () => {} })
+  const sources = new KeySources({ logger, onLoad: () => {}, onChange: () => {} })
   onTestFinished(() => {
     sources.close()
     rmSync(folder, { recursive: true })
@@ -53,17 +53,20 @@ test.each(FILES)('%s: a new key in the file takes effect immediately', async (..
   expect(before?.equals(keyFor(algorithm)!)).toBe(false)
 })
 
-test.each(FILES.slice(1))('%s: the previous key stays in use if the file becomes invalid', async (...kind) => {
-  const [setting, algorithm, contentOf] = kind
-  const { write, logger, keyFor } = await start(setting, contentOf(makeSigningKey(algorithm)))
-  const before = keyFor(algorithm)
-  write('half a k')
-  await expect
-    .poll(() => logger.messages.join())
-    .toMatch(/not read; the last key stays in use|not loaded/)
-  expect(keyFor(algorithm)).toBe(before)
-  expect(JSON.stringify(logger.entries)).not.toContain('half a k')
-})
+test.each(FILES.slice(1))(
+  '%s: the previous key stays in use if the file becomes invalid',
+  async (...kind) => {
+    const [setting, algorithm, contentOf] = kind
+    const { write, logger, keyFor } = await start(setting, contentOf(makeSigningKey(algorithm)))
+    const before = keyFor(algorithm)
+    write('half a k')
+    await expect
+      .poll(() => logger.messages.join())
+      .toMatch(/not read; the last key stays in use|not loaded/)
+    expect(keyFor(algorithm)).toBe(before)
+    expect(JSON.stringify(logger.entries)).not.toContain('half a k')
+  },
+)
 
 test('ports with the same key set URL share one instance', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'piko-keys-'))
@@ -74,8 +77,8 @@ test('ports with the same key set URL share one instance', async () => {
   const loads: boolean[] = []
   const sources = new KeySources({
     logger: new RecordingLogger(),
-    loaded: (isGood) => loads.push(isGood),
-    changed: () => {},
+    onLoad: (isGood) => loads.push(isGood),
+    onChange: () => {},
   })
   onTestFinished(() => sources.close())
   const { auth } = loadConfig(root, { argv })

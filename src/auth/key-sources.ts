@@ -4,15 +4,15 @@ import { FileWatch } from '../config/reload/file-watch.ts'
 import { readValueFile } from '../config/schema/secret-file.ts'
 import type { Logger } from '../log/logger.ts'
 import { describeError } from '../std/errors.ts'
-import { firstUrlOf, type IssuerLocation } from './issuer-keys.ts'
+import { getInitialUrl, type IssuerLocation } from './issuer-keys.ts'
 import { JwksKeys, type JwksOptions, type KeySetStatus } from './jwks-keys.ts'
-import { type KeySource, fittingKeys, type LookOutcome } from './key-source.ts'
+import { type KeySource, findMatchingKeys, type RefreshOutcome } from './key-source.ts'
 import type { AuthConfig } from './settings.ts'
 import {
   ecdsaKeys,
-  fewerThan,
+  describeTooShort,
   hmacKey,
-  isShorter,
+  isSecretShorterThan,
   rsaKeys,
   type VerificationKey,
 } from './verification-key.ts'
@@ -26,9 +26,9 @@ type KeySetTimes = Pick<JwksOptions, 'cacheTtlMs' | 'timeoutMs'>
 export interface KeySourcesOptions {
   readonly logger: Logger
   /** Called after every attempt to load a key set. */
-  readonly loaded: (isGood: boolean) => void
+  readonly onLoad: (succeeded: boolean) => void
   /** Called when keys may have changed, after a key set is loaded or a key file is re-read. */
-  readonly changed: () => void
+  readonly onChange: () => void
 }
 
 /**
@@ -39,7 +39,7 @@ export class KeySources {
   private readonly options: KeySourcesOptions
   private readonly sets = new Map<string, JwksKeys>()
   /** The reference count of each source. */
-  private readonly uses = new Map<KeySource, number>()
+  private readonly refCounts = new Map<KeySource, number>()
   private hasStarted = false
   /** Callbacks to run when a file changes, by path. */
   private readonly reloads = new Map<string, (() => void)[]>()
@@ -54,31 +54,31 @@ export class KeySources {
   /** Returns the key source for an auth section. */
   add(auth: AuthConfig): KeySource {
     const { jwks, minKeyBytes } = auth
-    if (jwks.endpoint === '') return this.use(this.addStatic(auth))
-    return this.use(this.addSet({ url: new URL(jwks.endpoint), minKeyBytes }, jwks))
+    if (jwks.endpoint === '') return this.retain(this.addStatic(auth))
+    return this.retain(this.addSet({ url: new URL(jwks.endpoint), minKeyBytes }, jwks))
   }
 
   /** Returns the key source for a third-party issuer. */
   addIssuer(issuer: IssuerLocation, times: KeySetTimes): KeySource {
-    return this.use(this.addSet({ url: firstUrlOf(issuer), issuer }, times))
+    return this.retain(this.addSet({ url: getInitialUrl(issuer), issuer }, times))
   }
 
-  private use(source: KeySource): KeySource {
-    const uses = this.uses.get(source) ?? 0
-    this.uses.set(source, uses + 1)
+  private retain(source: KeySource): KeySource {
+    const refCount = this.refCounts.get(source) ?? 0
+    this.refCounts.set(source, refCount + 1)
     // This cannot reject, because tenants created at run time cannot refer to files.
-    if (uses === 0 && this.hasStarted) void source.start()
+    if (refCount === 0 && this.hasStarted) void source.start()
     return source
   }
 
   /** Releases a source returned by `add`, and closes it once it is no longer referenced. */
   release(source: KeySource): void {
-    const uses = (this.uses.get(source) ?? 0) - 1
-    if (uses > 0) {
-      this.uses.set(source, uses)
+    const refCount = (this.refCounts.get(source) ?? 0) - 1
+    if (refCount > 0) {
+      this.refCounts.set(source, refCount)
       return
     }
-    this.uses.delete(source)
+    this.refCounts.delete(source)
     for (const [name, set] of this.sets) if (set === source) this.sets.delete(name)
     source.close()
   }
@@ -87,7 +87,7 @@ export class KeySources {
   async start(): Promise<void> {
     this.watch.watch([...this.reloads.keys()])
     this.hasStarted = true
-    await Promise.all(Array.from(this.uses.keys(), async (source) => source.start()))
+    await Promise.all(Array.from(this.refCounts.keys(), async (source) => source.start()))
   }
 
   /** Returns the status of each key set (JWKS). */
@@ -97,17 +97,17 @@ export class KeySources {
 
   close(): void {
     this.watch.close()
-    for (const source of this.uses.keys()) source.close()
+    for (const source of this.refCounts.keys()) source.close()
   }
 
   private addStatic(auth: AuthConfig): KeySource {
-    const source = new StaticKeys(configuredKeys(auth))
+    const source = new StaticKeys(readConfiguredKeys(auth))
     const { logger } = this.options
     for (const path of keyFiles(auth)) {
-      this.whenChanged(path, () => {
+      this.onFileChange(path, () => {
         try {
-          source.replace(configuredKeys(auth))
-          this.options.changed()
+          source.replace(readConfiguredKeys(auth))
+          this.options.onChange()
           logger.info('key file read', { path })
         } catch (error) {
           logger.warn('key file not read; the last key stays in use', {
@@ -121,54 +121,57 @@ export class KeySources {
   }
 
   private addSet(
-    place: Pick<JwksOptions, 'url' | 'issuer' | 'minKeyBytes'>,
+    location: Pick<JwksOptions, 'url' | 'issuer' | 'minKeyBytes'>,
     { cacheTtlMs, timeoutMs }: KeySetTimes,
   ): KeySource {
-    const { url, issuer, minKeyBytes } = place
+    const { url, issuer, minKeyBytes } = location
     const access = issuer && [
       issuer.issuer,
       issuer.rootCas,
       'tls' in issuer,
       issuer.token?.reveal(),
     ]
-    const name = JSON.stringify([url, cacheTtlMs, timeoutMs, minKeyBytes, access])
-    const known = this.sets.get(name)
-    if (known !== undefined) return known
+    const cacheKey = JSON.stringify([url, cacheTtlMs, timeoutMs, minKeyBytes, access])
+    const existing = this.sets.get(cacheKey)
+    if (existing !== undefined) return existing
     const set = new JwksKeys({
       logger: this.options.logger,
-      loaded: (isGood) => {
-        this.options.loaded(isGood)
-        this.options.changed()
+      onLoad: (succeeded) => {
+        this.options.onLoad(succeeded)
+        this.options.onChange()
       },
-      ...place,
+      ...location,
       cacheTtlMs: cacheTtlMs || CACHE_TTL_MS,
       timeoutMs: timeoutMs || TIMEOUT_MS,
     })
-    if (url.protocol === 'file:') this.whenChanged(fileURLToPath(url), () => void set.load())
-    this.sets.set(name, set)
+    if (url.protocol === 'file:') this.onFileChange(fileURLToPath(url), () => void set.load())
+    this.sets.set(cacheKey, set)
     return set
   }
 
-  private whenChanged(path: string, reload: () => void): void {
+  private onFileChange(path: string, reload: () => void): void {
     const absolute = resolve(path)
     this.reloads.set(absolute, [...(this.reloads.get(absolute) ?? []), reload])
   }
 }
 
 /** Reads the keys configured inline or in key files. Throws an Error naming any unusable file. */
-function configuredKeys(auth: AuthConfig): readonly VerificationKey[] {
+function readConfiguredKeys(auth: AuthConfig): readonly VerificationKey[] {
   const { hmacSecretKey, rsaPublicKey, rsaPublicKeyFile, ecdsaPublicKey, ecdsaPublicKeyFile } = auth
-  const rsa = current(rsaPublicKey, rsaPublicKeyFile)
-  const ecdsa = current(ecdsaPublicKey, ecdsaPublicKeyFile)
+  const rsa = readKeyText(rsaPublicKey, rsaPublicKeyFile)
+  const ecdsa = readKeyText(ecdsaPublicKey, ecdsaPublicKeyFile)
   return [
-    ...(hmacSecretKey.isSet ? [longEnough(hmacKey(hmacSecretKey.reveal()), auth.minKeyBytes)] : []),
+    ...(hmacSecretKey.isSet
+      ? [requireMinLength(hmacKey(hmacSecretKey.reveal()), auth.minKeyBytes)]
+      : []),
     ...(rsa === '' ? [] : rsaKeys(rsa)),
     ...(ecdsa === '' ? [] : ecdsaKeys(ecdsa)),
   ]
 }
 
-function longEnough(key: VerificationKey, minKeyBytes: number): VerificationKey {
-  if (isShorter(key, minKeyBytes)) throw new Error(`the key ${fewerThan(minKeyBytes)}`)
+function requireMinLength(key: VerificationKey, minKeyBytes: number): VerificationKey {
+  if (isSecretShorterThan(key, minKeyBytes))
+    throw new Error(`the key ${describeTooShort(minKeyBytes)}`)
   return key
 }
 
@@ -186,7 +189,7 @@ function keyFiles(auth: AuthConfig): readonly string[] {
 }
 
 /** Returns the current content of the key file if one is set, otherwise the inline value. */
-function current(text: string, file: string): string {
+function readKeyText(text: string, file: string): string {
   if (file === '') return text
   const content = readValueFile(file)
   if ('refused' in content) throw new Error(`${file} ${content.refused}`)
@@ -212,10 +215,10 @@ export class StaticKeys implements KeySource {
   close(): void {}
 
   candidates(_id: string | undefined, algorithm: string): readonly VerificationKey[] {
-    return fittingKeys(this.keys, undefined, algorithm)
+    return findMatchingKeys(this.keys, undefined, algorithm)
   }
 
-  async lookAgain(): Promise<LookOutcome> {
+  async refresh(): Promise<RefreshOutcome> {
     return 'looked'
   }
 }

@@ -1,5 +1,5 @@
 import { endpointIdError } from '../net/endpoint-id.ts'
-import { hostNameOf, isHostOrWildcard } from '../std/host-name.ts'
+import { normalizeHost, isHostOrWildcard } from '../std/host-name.ts'
 import { isObject } from '../std/shape.ts'
 import type { Claims } from './claims.ts'
 
@@ -39,10 +39,10 @@ export function isLink({ piko }: Claims): boolean {
  */
 export function readLink({ piko, exp }: Claims): LinkClaim | undefined {
   if (!isObject(piko) || typeof exp !== 'number' || !Number.isFinite(exp)) return undefined
-  const { link, connect, tenant_id: tenantId = '', ...others } = piko
+  const { link, connect, tenant_id: tenantId = '', ...extraClaims } = piko
   if (typeof link !== 'string' || typeof connect !== 'string') return undefined
-  if (typeof tenantId !== 'string' || Object.keys(others).length > 0) return undefined
-  const host = hostNameOf(link)
+  if (typeof tenantId !== 'string' || Object.keys(extraClaims).length > 0) return undefined
+  const host = normalizeHost(link)
   if (!isHostOrWildcard(host) || `${host}${connect}`.includes('*')) return undefined
   if (endpointIdError(connect, '') !== undefined) return undefined
   return { host, endpointId: connect, tenantId: tenantId || undefined }

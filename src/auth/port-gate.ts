@@ -2,10 +2,10 @@ import type { Logger } from '../log/logger.ts'
 import type { Counter } from '../metrics/counter.ts'
 import type { Family } from '../metrics/family.ts'
 import { RepeatFilter } from '../std/repeat-filter.ts'
-import type { Credentials, TokenField } from './credentials.ts'
+import type { Credentials, TokenHeader } from './credentials.ts'
 import type { Grant } from './grant.ts'
 import type { TokenVerifier, Verdict } from './jwt-verifier.ts'
-import { type Denied, type FailedClaim, foreignTenant, misplacedLink } from './denial.ts'
+import { type Denied, type FailedClaim, denyWrongTenant, denyMisusedLink } from './denial.ts'
 import type { RevokedTokens } from './revoked-tokens.ts'
 
 /** The identity of an admitted request or listener. */
@@ -15,7 +15,7 @@ export interface Identity {
   /** Empty if there is no tenant. */
   readonly tenantId: string
   /** The header that carried the token. It must not be forwarded. */
-  readonly field: TokenField | undefined
+  readonly field: TokenHeader | undefined
 }
 
 /** Counts rejections by port and reason. */
@@ -31,7 +31,7 @@ export interface PortGateOptions {
   /** Whether tenants exist or have existed on this node. */
   readonly hasTenants?: () => boolean
   /** Whether tenants can be replicated to this node from its peers. */
-  readonly learnsTenants?: boolean
+  readonly replicatesTenants?: boolean
   /**
    * Whether every caller must belong to a tenant. If not, `verifier` handles callers without one.
    */
@@ -42,13 +42,13 @@ export interface PortGateOptions {
   /**
    * Ids of the tenants whose tunnels stay open after their token expires. '' stands for no tenant.
    */
-  readonly outliving?: ReadonlySet<string>
+  readonly expiryExemptTenants?: ReadonlySet<string>
 }
 
 /** Each port logs failures of a given claim at most once per interval, whatever clients send. */
-const SAME_CLAIM_MS = 10_000
+const CLAIM_LOG_INTERVAL_MS = 10_000
 /** Claim values are truncated to this length in logs. */
-const SHOWN_MAX = 200
+const LOGGED_VALUE_LENGTH_MAX = 200
 
 /**
  * Authenticates connections to the upstream and admin ports. A listener that specifies a tenant
@@ -58,7 +58,7 @@ export class PortGate {
   /** Verifies tokens that nodes issue to enrolled agents. Returns undefined for any other token. */
   verifyEnrolled: ((token: string) => Verdict | undefined) | undefined
   private readonly options: PortGateOptions
-  private readonly loggedClaims = new RepeatFilter(SAME_CLAIM_MS)
+  private readonly loggedClaims = new RepeatFilter(CLAIM_LOG_INTERVAL_MS)
 
   constructor(options: PortGateOptions) {
     this.options = options
@@ -78,27 +78,29 @@ export class PortGate {
     const { verifier, tenants, requiresTenant = false } = this.options
     const { token, field, tenantId, address } = credentials
     const enrolled = typeof token === 'string' ? this.verifyEnrolled?.(token) : undefined
-    if (enrolled !== undefined) return this.refuse(this.ofEnrolled(enrolled, credentials))
-    const isOutside = tenantId === '' && !requiresTenant
-    if (verifier === undefined && (isOutside || tenants === undefined)) return OPEN
-    const responsible = isOutside ? verifier : tenants?.get(tenantId)
-    if (responsible === undefined) return this.refuse(this.unknownTenant())
+    if (enrolled !== undefined) return this.refuse(this.admitEnrolled(enrolled, credentials))
+    const isTenantless = tenantId === '' && !requiresTenant
+    if (verifier === undefined && (isTenantless || tenants === undefined)) return ANONYMOUS_IDENTITY
+    const selectedVerifier = isTenantless ? verifier : tenants?.get(tenantId)
+    if (selectedVerifier === undefined) return this.refuse(this.denyUnknownTenant())
     if (typeof token !== 'string') return this.refuse(token)
-    return whenKnown(responsible.verify(token, address), (verdict) => {
+    return whenResolved(selectedVerifier.verify(token, address), (verdict) => {
       // The tenant may have been deleted or replaced while its token was verified.
-      if (!isOutside && tenants?.get(tenantId) !== responsible) return this.admit(credentials)
-      return this.refuse(this.unlessRevoked(unlessLink(identity(verdict, { field, tenantId }))))
+      if (!isTenantless && tenants?.get(tenantId) !== selectedVerifier)
+        return this.admit(credentials)
+      return this.refuse(this.denyIfRevoked(denyIfLink(toIdentity(verdict, { field, tenantId }))))
     })
   }
 
   /** Returns when a tunnel with this identity must be closed, as Unix time in ms. */
-  expiryOf({ grant, tenantId }: Identity): number {
-    const isEndless = grant === undefined || this.options.outliving?.has(tenantId) === true
-    return isEndless ? Number.POSITIVE_INFINITY : grant.expiresAtMs
+  getExpiryMs({ grant, tenantId }: Identity): number {
+    const neverExpires =
+      grant === undefined || this.options.expiryExemptTenants?.has(tenantId) === true
+    return neverExpires ? Number.POSITIVE_INFINITY : grant.expiresAtMs
   }
 
   /** Returns a denial if the token has been revoked, otherwise the unchanged outcome. */
-  unlessRevoked(outcome: Identity | Denied): Identity | Denied {
+  denyIfRevoked(outcome: Identity | Denied): Identity | Denied {
     const isRevoked =
       'grant' in outcome &&
       outcome.grant !== undefined &&
@@ -119,20 +121,26 @@ export class PortGate {
    * Admits an enrolled agent. Its token already contains the tenant, so the listener need not send
    * one.
    */
-  private ofEnrolled(verdict: Verdict, { field, tenantId: named }: Credentials): Identity | Denied {
+  private admitEnrolled(
+    verdict: Verdict,
+    { field, tenantId: requestedTenantId }: Credentials,
+  ): Identity | Denied {
     if ('refused' in verdict) return verdict
     const { tenants, requiresTenant = false } = this.options
     const { tenantId = '' } = verdict
-    if (named !== '' && named !== tenantId) return foreignTenant(verdict, named)
+    if (requestedTenantId !== '' && requestedTenantId !== tenantId)
+      return denyWrongTenant(verdict, requestedTenantId)
     const exists = tenantId === '' ? !requiresTenant : tenants?.has(tenantId) === true
-    return exists ? this.unlessRevoked({ grant: verdict, field, tenantId }) : this.unknownTenant()
+    return exists
+      ? this.denyIfRevoked({ grant: verdict, field, tenantId })
+      : this.denyUnknownTenant()
   }
 
   private log({ claim, found, expected, subject }: FailedClaim): void {
     const { port, logger } = this.options
     if (!this.loggedClaims.isNew(claim, performance.now())) return
-    const values = { found: shown(found), expected: shown(expected) }
-    const caller = subject !== undefined && { subject: shown(subject) }
+    const values = { found: formatClaimValue(found), expected: formatClaimValue(expected) }
+    const caller = subject !== undefined && { subject: formatClaimValue(subject) }
     logger.warn('token refused', { port, claim, ...values, ...caller })
   }
 
@@ -141,17 +149,20 @@ export class PortGate {
    * synced tenants from its peers. Those listeners get a retryable error, because a 401 would make
    * them give up.
    */
-  private unknownTenant(): Denied {
-    const { hasTenants, learnsTenants = false } = this.options
-    const isEarly = learnsTenants && hasTenants?.() !== true
-    return { refused: isEarly ? 'no-tenants-yet' : 'unknown-tenant' }
+  private denyUnknownTenant(): Denied {
+    const { hasTenants, replicatesTenants = false } = this.options
+    const isAwaitingSync = replicatesTenants && hasTenants?.() !== true
+    return { refused: isAwaitingSync ? 'no-tenants-yet' : 'unknown-tenant' }
   }
 }
 
-function shown(value: unknown): string {
+function formatClaimValue(value: unknown): string {
   if (value === undefined) return '(none)'
   try {
-    return (typeof value === 'string' ? value : JSON.stringify(value)).slice(0, SHOWN_MAX)
+    return (typeof value === 'string' ? value : JSON.stringify(value)).slice(
+      0,
+      LOGGED_VALUE_LENGTH_MAX,
+    )
   } catch {
     // Tenants sign their own tokens, and could nest lists deeply enough to overflow the stack.
     return '(nested too deeply)'
@@ -159,32 +170,32 @@ function shown(value: unknown): string {
 }
 
 /** The identity of every caller on a port without authentication. */
-export const OPEN: Identity = { grant: undefined, tenantId: '', field: undefined }
+export const ANONYMOUS_IDENTITY: Identity = { grant: undefined, tenantId: '', field: undefined }
 
 /**
  * Builds the identity for a verdict. A token with a tenant claim is valid for that tenant only; a
  * token without one is valid for any tenant.
  */
-function identity(
+function toIdentity(
   verdict: Verdict,
   { field, tenantId }: Pick<Identity, 'field' | 'tenantId'>,
 ): Identity | Denied {
   if ('refused' in verdict) return verdict
-  const isForeign = verdict.tenantId !== undefined && verdict.tenantId !== tenantId
-  return isForeign ? foreignTenant(verdict, tenantId) : { grant: verdict, field, tenantId }
+  const isWrongTenant = verdict.tenantId !== undefined && verdict.tenantId !== tenantId
+  return isWrongTenant ? denyWrongTenant(verdict, tenantId) : { grant: verdict, field, tenantId }
 }
 
 /**
  * Rejects share link tokens. They appear in URLs and chat messages, so they must not work as bearer
  * tokens.
  */
-export function unlessLink(outcome: Identity | Denied): Identity | Denied {
+export function denyIfLink(outcome: Identity | Denied): Identity | Denied {
   if ('refused' in outcome || outcome.grant?.link === undefined) return outcome
-  return misplacedLink(outcome.grant, 'none in a bearer token')
+  return denyMisusedLink(outcome.grant, 'none in a bearer token')
 }
 
 /** Calls `use` with the value: synchronously, or once it resolves if it is a promise. */
-export function whenKnown<Value, Result>(
+export function whenResolved<Value, Result>(
   value: Value | Promise<Value>,
   use: (value: Value) => Result,
 ): Result | Promise<Awaited<Result>> {

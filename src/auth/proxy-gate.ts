@@ -3,14 +3,14 @@ import { UNKNOWN_ISSUER } from './issuer-verifiers.ts'
 import type { TokenVerifier, Verdict } from './jwt-verifier.ts'
 import {
   type Identity,
-  OPEN,
+  ANONYMOUS_IDENTITY,
   PortGate,
   type PortGateOptions,
-  unlessLink,
-  whenKnown,
+  denyIfLink,
+  whenResolved,
 } from './port-gate.ts'
-import { hostNameOf } from '../std/host-name.ts'
-import { type Denied, foreignTenant, misplacedLink, type RefusalReason } from './denial.ts'
+import { normalizeHost } from '../std/host-name.ts'
+import { type Denied, denyWrongTenant, denyMisusedLink, type RefusalReason } from './denial.ts'
 
 export interface ProxyGateOptions extends PortGateOptions {
   /** Maps domains to tenant ids: `acme.example.com` → `acme`. */
@@ -18,7 +18,7 @@ export interface ProxyGateOptions extends PortGateOptions {
 }
 
 /** Reasons for which a token rejected by the tenant's keys is retried with the port's keys. */
-const UNVERIFIED: ReadonlySet<RefusalReason> = new Set([
+const FALLBACK_REASONS: ReadonlySet<RefusalReason> = new Set([
   'invalid-token',
   'unmapped-token',
   'unknown-key',
@@ -28,7 +28,7 @@ const UNVERIFIED: ReadonlySet<RefusalReason> = new Set([
 const KEY_CLAIMS: ReadonlySet<string> = new Set(['kid', 'alg', UNKNOWN_ISSUER])
 
 /** The credentials of a request that specifies a tenant. */
-interface Presented {
+interface TenantCredentials {
   readonly token: string
   readonly tenantId: string
   readonly field: Credentials['field']
@@ -63,26 +63,28 @@ export class ProxyGate {
    * rule may still admit the request by another method.
    */
   examine(credentials: Credentials, host: string): Identity | Denied | Promise<Identity | Denied> {
-    return whenKnown(this.decide(credentials, host), (outcome) =>
-      this.gate.unlessRevoked(unlessLink(outcome)),
+    return whenResolved(this.decide(credentials, host), (outcome) =>
+      this.gate.denyIfRevoked(denyIfLink(outcome)),
     )
   }
 
   /** Like `examine`, but only accepts a share link token for this host and the host's tenant. */
   examineLink(credentials: Credentials, host: string): ReturnType<ProxyGate['examine']> {
-    return whenKnown(this.decide(credentials, host), (outcome): Identity | Denied => {
+    return whenResolved(this.decide(credentials, host), (outcome): Identity | Denied => {
       if ('refused' in outcome) return outcome
       const { grant, tenantId } = outcome
       if (grant === undefined) return { refused: 'invalid-token' }
-      if (grant.link !== hostNameOf(host)) return misplacedLink(grant, hostNameOf(host))
+      if (grant.link !== normalizeHost(host)) return denyMisusedLink(grant, normalizeHost(host))
       // The link's tenant must be the host's tenant, or two tenants' pages would share an origin.
-      const ofHost = credentials.tenantId || this.tenantOf(host)
-      return tenantId === ofHost ? this.gate.unlessRevoked(outcome) : foreignTenant(grant, ofHost)
+      const hostTenantId = credentials.tenantId || this.findTenantByHost(host)
+      return tenantId === hostTenantId
+        ? this.gate.denyIfRevoked(outcome)
+        : denyWrongTenant(grant, hostTenantId)
     })
   }
 
   /** Returns when a share link expires, as Unix time in ms, or 0 if its signing key was removed. */
-  endOfLink({ grant, tenantId }: Identity): number {
+  getLinkExpiryMs({ grant, tenantId }: Identity): number {
     const { verifier, tenants } = this.options
     if (grant === undefined) return 0
     const hasKey = [verifier, tenants?.get(tenantId)].some((each) => each?.hasKey(grant))
@@ -90,18 +92,18 @@ export class ProxyGate {
   }
 
   /** Returns the id of the tenant that owns the host's domain, or '' if there is none. */
-  tenantOf(host: string): string {
-    return this.options.tenantDomains.get(domainOf(host)) ?? ''
+  findTenantByHost(host: string): string {
+    return this.options.tenantDomains.get(getParentDomain(host)) ?? ''
   }
 
   /**
    * Rechecks an earlier result of `examine`, since the token may have been revoked or the share
    * link may have expired.
    */
-  recall(outcome: Identity | Denied): Identity | Denied {
+  recheck(outcome: Identity | Denied): Identity | Denied {
     const isLink = 'grant' in outcome && outcome.grant?.link !== undefined
-    if (isLink && this.endOfLink(outcome) <= Date.now()) return { refused: 'expired-token' }
-    return this.gate.unlessRevoked(outcome)
+    if (isLink && this.getLinkExpiryMs(outcome) <= Date.now()) return { refused: 'expired-token' }
+    return this.gate.denyIfRevoked(outcome)
   }
 
   /** Counts and logs a denial. */
@@ -110,63 +112,70 @@ export class ProxyGate {
   }
 
   private decide(
-    { token, field, tenantId: named, address }: Credentials,
+    { token, field, tenantId: requestedTenantId, address }: Credentials,
     host: string,
   ): Identity | Denied | Promise<Identity | Denied> {
     const { verifier, tenants } = this.options
-    const tenantId = named || this.tenantOf(host)
+    const tenantId = requestedTenantId || this.findTenantByHost(host)
     if (tenantId !== '' && tenants?.has(tenantId) !== true) return { refused: 'unknown-tenant' }
-    if (verifier === undefined) return { ...OPEN, tenantId }
+    if (verifier === undefined) return { ...ANONYMOUS_IDENTITY, tenantId }
     if (typeof token !== 'string') return token
-    const own = tenants?.get(tenantId)
-    if (own === undefined) {
-      return whenKnown(verifier.verify(token, address), (verdict) => this.byClaim(verdict, field))
+    const tenantVerifier = tenants?.get(tenantId)
+    if (tenantVerifier === undefined) {
+      return whenResolved(verifier.verify(token, address), (verdict) =>
+        this.admitByTenantClaim(verdict, field),
+      )
     }
-    const presented = { token, tenantId, field, address }
+    const tenantCredentials = { token, tenantId, field, address }
     // If the port's verifier has the token cached, skip trying the tenant's keys on every request.
-    if (verifier.knows(token)) return this.asOperator(verifier, presented)
-    return whenKnown(own.verify(token, address), (verdict) => {
-      const mayBeOfPort = 'refused' in verdict && UNVERIFIED.has(verdict.refused)
-      if (!mayBeOfPort) return asTenant(verdict, presented)
-      return whenKnown(this.asOperator(verifier, presented), (outcome) =>
-        'refused' in outcome && isForeignKey(outcome) ? verdict : outcome,
+    if (verifier.isCached(token)) return this.verifyWithPortKeys(verifier, tenantCredentials)
+    return whenResolved(tenantVerifier.verify(token, address), (verdict) => {
+      const shouldTryPortKeys = 'refused' in verdict && FALLBACK_REASONS.has(verdict.refused)
+      if (!shouldTryPortKeys) return admitAsTenant(verdict, tenantCredentials)
+      return whenResolved(this.verifyWithPortKeys(verifier, tenantCredentials), (outcome) =>
+        'refused' in outcome && isKeyMismatch(outcome) ? verdict : outcome,
       )
     })
   }
 
-  private byClaim(verdict: Verdict, field: Credentials['field']): Identity | Denied {
+  private admitByTenantClaim(verdict: Verdict, field: Credentials['field']): Identity | Denied {
     if ('refused' in verdict) return verdict
     const { tenantId = '' } = verdict
     const isKnown = tenantId === '' || this.options.tenants?.has(tenantId) === true
-    return isKnown ? { grant: verdict, tenantId, field } : foreignTenant(verdict, 'a known tenant')
+    return isKnown
+      ? { grant: verdict, tenantId, field }
+      : denyWrongTenant(verdict, 'a known tenant')
   }
 
-  private asOperator(
+  private verifyWithPortKeys(
     verifier: TokenVerifier,
-    { token, tenantId, field, address }: Presented,
+    { token, tenantId, field, address }: TenantCredentials,
   ): Identity | Denied | Promise<Identity | Denied> {
-    return whenKnown(verifier.verify(token, address), (verdict) => {
+    return whenResolved(verifier.verify(token, address), (verdict) => {
       if ('refused' in verdict) return verdict
-      const isItsTenant = verdict.tenantId === tenantId
-      return isItsTenant ? { grant: verdict, tenantId, field } : foreignTenant(verdict, tenantId)
+      const isSameTenant = verdict.tenantId === tenantId
+      return isSameTenant ? { grant: verdict, tenantId, field } : denyWrongTenant(verdict, tenantId)
     })
   }
 }
 
 /** Whether the denial only means that the token was not signed with these keys. */
-function isForeignKey({ refused, failed }: Denied): boolean {
+function isKeyMismatch({ refused, failed }: Denied): boolean {
   return refused === 'invalid-token' && (failed === undefined || KEY_CLAIMS.has(failed.claim))
 }
 
-function asTenant(verdict: Verdict, { tenantId, field }: Presented): Identity | Denied {
+function admitAsTenant(
+  verdict: Verdict,
+  { tenantId, field }: TenantCredentials,
+): Identity | Denied {
   if ('refused' in verdict) return verdict
-  const isItsTenant = verdict.tenantId === undefined || verdict.tenantId === tenantId
-  return isItsTenant ? { grant: verdict, tenantId, field } : foreignTenant(verdict, tenantId)
+  const isSameTenant = verdict.tenantId === undefined || verdict.tenantId === tenantId
+  return isSameTenant ? { grant: verdict, tenantId, field } : denyWrongTenant(verdict, tenantId)
 }
 
 /** Returns the host's parent domain: the normalized host name without its first label. */
-function domainOf(host: string): string {
-  const name = hostNameOf(host)
+function getParentDomain(host: string): string {
+  const name = normalizeHost(host)
   const dot = name.indexOf('.')
   return dot < 0 ? '' : name.slice(dot + 1)
 }

@@ -1,4 +1,4 @@
-import { foldedAddress } from './claims.ts'
+import { lowercaseEmail } from './claims.ts'
 
 /** The revocable identity of a token, or of a caller that authenticated by another method. */
 export interface Revocable {
@@ -22,7 +22,7 @@ export interface Revocation {
   readonly tenantId: string
 }
 
-interface Scope {
+interface RevocationPeriod {
   /** The subject's tokens issued after this time (Unix time in ms) remain valid. */
   readonly issuedUntilMs: number
   readonly expiresAtMs: number
@@ -37,55 +37,56 @@ export class RevokedTokens {
    * Indexed by normalized key, then by exact key, because several revocations of one email address
    * may differ only in case.
    */
-  private readonly scopes = new Map<string, Map<string, Scope>>()
+  private readonly periods = new Map<string, Map<string, RevocationPeriod>>()
 
-  set(key: string, scope: Scope): void {
-    const alike = this.scopes.get(comparable(key)) ?? new Map<string, Scope>()
-    this.scopes.set(comparable(key), alike.set(key, scope))
+  set(key: string, period: RevocationPeriod): void {
+    const caseVariants = this.periods.get(normalizeKey(key)) ?? new Map<string, RevocationPeriod>()
+    this.periods.set(normalizeKey(key), caseVariants.set(key, period))
   }
 
   delete(key: string): void {
-    const alike = this.scopes.get(comparable(key))
-    if (alike?.delete(key) === true && alike.size === 0) this.scopes.delete(comparable(key))
+    const caseVariants = this.periods.get(normalizeKey(key))
+    if (caseVariants?.delete(key) === true && caseVariants.size === 0)
+      this.periods.delete(normalizeKey(key))
   }
 
   has(grant: Revocable, tenantId: string, nowMs = Date.now()): boolean {
-    return this.keyOf(grant, tenantId, nowMs) !== undefined
+    return this.findRevocationKey(grant, tenantId, nowMs) !== undefined
   }
 
   /** Returns the key of a revocation that applies to the token, or undefined if there is none. */
-  keyOf(grant: Revocable, tenantId: string, nowMs = Date.now()): string | undefined {
-    if (this.scopes.size === 0) return undefined
+  findRevocationKey(grant: Revocable, tenantId: string, nowMs = Date.now()): string | undefined {
+    if (this.periods.size === 0) return undefined
     const { tokenId, subject, name, email, aliases = [], issuedAtMs = 0 } = grant
     const byId = { nowMs, issuedAtMs: 0 }
-    const within = (tenant: string): string | undefined => {
-      let key = this.covering({ claim: 'jti', value: tokenId, tenantId: tenant }, byId)
+    const findForTenant = (tenant: string): string | undefined => {
+      let key = this.findActive({ claim: 'jti', value: tokenId, tenantId: tenant }, byId)
       for (const value of [subject, name, email, ...aliases]) {
-        key ??= this.covering({ claim: 'sub', value, tenantId: tenant }, { nowMs, issuedAtMs })
+        key ??= this.findActive({ claim: 'sub', value, tenantId: tenant }, { nowMs, issuedAtMs })
       }
       return key
     }
-    return within('') ?? (tenantId === '' ? undefined : within(tenantId))
+    return findForTenant('') ?? (tenantId === '' ? undefined : findForTenant(tenantId))
   }
 
-  private covering(
+  private findActive(
     { claim, value, tenantId }: Omit<Revocation, 'value'> & { readonly value: string | undefined },
     { nowMs, issuedAtMs }: { readonly nowMs: number; readonly issuedAtMs: number },
   ): string | undefined {
     if (value === undefined) return undefined
-    const alike = this.scopes.get(comparable(revocationKey({ claim, value, tenantId })))
-    for (const [key, scope] of alike ?? []) {
-      if (scope.expiresAtMs > nowMs && issuedAtMs <= scope.issuedUntilMs) return key
+    const caseVariants = this.periods.get(normalizeKey(revocationKey({ claim, value, tenantId })))
+    for (const [key, period] of caseVariants ?? []) {
+      if (period.expiresAtMs > nowMs && issuedAtMs <= period.issuedUntilMs) return key
     }
     return undefined
   }
 }
 
 /** Lowercases the subject in a revocation key if it is an email address. */
-function comparable(key: string): string {
+function normalizeKey(key: string): string {
   if (!key.includes('@')) return key
-  const start = key.slice(0, key.indexOf(':') + 1)
-  return start.endsWith('sub:') ? start + foldedAddress(key.slice(start.length)) : key
+  const prefix = key.slice(0, key.indexOf(':') + 1)
+  return prefix.endsWith('sub:') ? prefix + lowercaseEmail(key.slice(prefix.length)) : key
 }
 
 /** Builds the key of a revocation: `sub:device-1`, or `acme/sub:device-1` for a tenant. */

@@ -11,13 +11,13 @@ import {
 import { sharedSecret, text, url } from '../config/schema/text-fields.ts'
 import { hostPattern } from '../net/http/host-settings.ts'
 import { toError } from '../std/errors.ts'
-import { issuerItems, issuerMistakes } from './issuer-settings.ts'
+import { issuerItems, validateIssuers } from './issuer-settings.ts'
 import { parseJwks, readJwksFile } from './jwks-document.ts'
 import {
   ecdsaKeys,
-  fewerThan,
+  describeTooShort,
   isPublicKey,
-  PUBLIC_AS_SECRET,
+  PUBLIC_KEY_AS_SECRET_ERROR,
   rsaKeys,
   type VerificationKey,
 } from './verification-key.ts'
@@ -30,7 +30,7 @@ const jwksSection = section(
       schemes: ['https', 'http', 'file'],
       help:
         'URL of a key set (JWKS) for verifying tokens: https, http or file. Cannot be ' +
-          'combined with other keys.',
+        'combined with other keys.',
       check: (endpoint) =>
         endpoint !== '' && new URL(endpoint).password !== ''
           ? 'endpoint cannot hold a password'
@@ -40,7 +40,7 @@ const jwksSection = section(
       default: '1h',
       help:
         'How long the key set is cached before it is refreshed. A token with an unknown key ' +
-          'id triggers an immediate refresh, at most every 5s. 0 means 1h.',
+        'id triggers an immediate refresh, at most every 5s. 0 means 1h.',
     }),
     timeoutMs: duration({
       default: '10s',
@@ -80,7 +80,7 @@ const authFields = {
     max: 1_024,
     help:
       'Minimum length of HMAC keys in bytes, including those in key sets; RFC 7518 requires ' +
-        '32. With 0, keys shorter than 32 bytes only cause a warning.',
+      '32. With 0, keys shorter than 32 bytes only cause a warning.',
   }),
   audience: text({
     ifEmpty: 'deliberate',
@@ -92,13 +92,13 @@ const authFields = {
     max: '10m',
     help:
       'Allowed clock skew: a token is accepted for this long before its nbf and after its ' +
-        'exp. Also applies to the login and oauth provider; ID tokens get at least 30s.',
+      'exp. Also applies to the login and oauth provider; ID tokens get at least 30s.',
   }),
   requireEndpoints: flag({
     ifEmpty: 'deliberate',
     help:
       'Deny all endpoints to tokens whose piko.endpoints claim is missing or empty. By ' +
-        'default, these tokens can access all endpoints.',
+      'default, these tokens can access all endpoints.',
   }),
   disableDisconnectOnExpiry: flag({
     help: 'Keep a tunnel open after its token expires.',
@@ -115,8 +115,8 @@ export type AuthConfig = ConfigOf<Section<typeof authFields>>
 export const authSection = section(authFields, {
   ifEmpty: 'deliberate',
   help: HELP,
-  check: mistakesOf,
-  checkFiles: keySetMistakes,
+  check: validateAuth,
+  checkFiles: validateKeySetFiles,
 })
 
 const limitsSection = section({
@@ -133,15 +133,16 @@ const limitsSection = section({
   requestsInFlight: integer({
     ifEmpty: 'deliberate',
     min: 0,
-    help: "Maximum number of the tenant's in-flight requests and connections per node. 0 is " +
+    help:
+      "Maximum number of the tenant's in-flight requests and connections per node. 0 is " +
       'unlimited.',
   }),
   bytesPerSecond: bytes({
     ifEmpty: 'deliberate',
     help:
       "Bandwidth limit per node, in bytes per second, across all of the tenant's requests, " +
-        'responses and connections in both directions. Above the limit, all of them are ' +
-        'throttled. 0 is unlimited.',
+      'responses and connections in both directions. Above the limit, all of them are ' +
+      'throttled. 0 is unlimited.',
   }),
 })
 
@@ -158,14 +159,14 @@ export const tenantSection = section(
       ifEmpty: 'harmless',
       help:
         "Domains whose subdomains route to the tenant's endpoints. With acme.example.com in " +
-          'the list, a request for orders.acme.example.com reaches the endpoint orders.',
+        'the list, a request for orders.acme.example.com reaches the endpoint orders.',
     }),
     hosts: list({
       ifEmpty: 'harmless',
       of: hostPattern({ ifEmpty: 'harmless', help: 'A host.' }),
       help:
         "Hosts that the tenant's listeners may claim, provided their tokens also allow it, " +
-          'such as app.acme.com or *.acme.com. If empty, they cannot claim any host.',
+        'such as app.acme.com or *.acme.com. If empty, they cannot claim any host.',
     }),
     limits: limitsSection,
   },
@@ -184,27 +185,27 @@ export const tenantItems = items(tenantSection, {
   ifEmpty: 'deliberate',
   help:
     'Tenants. If any are defined, every listener must belong to a tenant and is verified ' +
-      "with that tenant's keys. All nodes must have the same tenants.",
+    "with that tenant's keys. All nodes must have the same tenants.",
 })
 
 /** Checks the tenants for duplicate ids and for duplicate or malformed domains. */
-export function* tenantMistakes(tenants: readonly TenantConfig[]): Generator<Diagnostic> {
-  const [ids, names] = [new Set<string>(), new Set<string>()]
+export function* validateTenants(tenants: readonly TenantConfig[]): Generator<Diagnostic> {
+  const [seenIds, seenDomains] = [new Set<string>(), new Set<string>()]
   for (const tenant of tenants) {
     const { id } = tenant
-    if (ids.has(id)) yield { at: 'tenants', text: `${id} is defined twice` }
-    ids.add(id)
-    for (const name of domainsOf(tenant)) {
-      if (names.has(name)) yield { at: 'tenants', text: `${name} is defined twice` }
-      names.add(name)
+    if (seenIds.has(id)) yield { at: 'tenants', text: `${id} is defined twice` }
+    seenIds.add(id)
+    for (const name of getTenantDomains(tenant)) {
+      if (seenDomains.has(name)) yield { at: 'tenants', text: `${name} is defined twice` }
+      seenDomains.add(name)
     }
-    const malformed = domainMistake(tenant)
+    const malformed = validateTenantDomains(tenant)
     if (malformed !== undefined) yield { at: 'tenants', text: malformed }
   }
 }
 
 /** Returns a tenant's domains, normalized for comparison with host names. */
-export function domainsOf({ domains }: Pick<TenantConfig, 'domains'>): string[] {
+export function getTenantDomains({ domains }: Pick<TenantConfig, 'domains'>): string[] {
   return [...new Set(domains.flatMap((domain) => parseDomain(domain) ?? []))]
 }
 
@@ -212,7 +213,7 @@ export function domainsOf({ domains }: Pick<TenantConfig, 'domains'>): string[] 
  * Checks that a tenant's domains are valid host names. This is separate from field validation so
  * that tenants stored by 0.2.0 with a malformed domain keep working.
  */
-export function domainMistake({ id, domains }: TenantConfig): string | undefined {
+export function validateTenantDomains({ id, domains }: TenantConfig): string | undefined {
   const malformed = domains.find((domain) => parseDomain(domain) === undefined)
   if (malformed === undefined) return undefined
   return (
@@ -227,36 +228,36 @@ export function isAuthEnabled(auth: AuthConfig): boolean {
 
 /** Whether any keys are configured other than those of `issuers`. */
 export function hasOwnKeys({ hmacSecretKey, rsaPublicKey, ecdsaPublicKey, jwks }: AuthConfig) {
-  return hmacSecretKey.isSet || [rsaPublicKey, ecdsaPublicKey, jwks.endpoint].some(isNamed)
+  return hmacSecretKey.isSet || [rsaPublicKey, ecdsaPublicKey, jwks.endpoint].some(isNonEmpty)
 }
 
-function* mistakesOf(auth: AuthConfig): Generator<Diagnostic> {
+function* validateAuth(auth: AuthConfig): Generator<Diagnostic> {
   const { hmacSecretKey, rsaPublicKey, ecdsaPublicKey, jwks, audience, issuer } = auth
-  const wants = [audience, issuer].some(isNamed) || auth.requireEndpoints
-  const hasKey = hmacSecretKey.isSet || [rsaPublicKey, ecdsaPublicKey].some(isNamed)
+  const needsKey = [audience, issuer].some(isNonEmpty) || auth.requireEndpoints
+  const hasKey = hmacSecretKey.isSet || [rsaPublicKey, ecdsaPublicKey].some(isNonEmpty)
   if (jwks.endpoint !== '' && hasKey) {
     yield 'no other verification key can be set when JWKS.Endpoint is set'
   }
   if (hmacSecretKey.isSet && hmacSecretKey.byteLength < auth.minKeyBytes) {
-    yield { at: 'hmac_secret_key', text: `hmac secret key ${fewerThan(auth.minKeyBytes)}` }
+    yield { at: 'hmac_secret_key', text: `hmac secret key ${describeTooShort(auth.minKeyBytes)}` }
   }
   if (isPublicKey(hmacSecretKey.reveal())) {
-    const remedy = 'set rsa_public_key, ecdsa_public_key or jwks instead'
-    yield { at: 'hmac_secret_key', text: `hmac secret key ${PUBLIC_AS_SECRET}; ${remedy}` }
+    const hint = 'set rsa_public_key, ecdsa_public_key or jwks instead'
+    yield { at: 'hmac_secret_key', text: `hmac secret key ${PUBLIC_KEY_AS_SECRET_ERROR}; ${hint}` }
   }
-  if (!hasOwnKeys(auth) && wants) yield 'missing verification key'
-  yield* issuerMistakes(auth.issuers, issuer)
+  if (!hasOwnKeys(auth) && needsKey) yield 'missing verification key'
+  yield* validateIssuers(auth.issuers, issuer)
   // These are not field-level checks, because those quote the value, which may be a private key.
-  yield* keyMistakes('rsa', rsaPublicKey, rsaKeys)
-  yield* keyMistakes('ecdsa', ecdsaPublicKey, ecdsaKeys)
+  yield* validatePublicKeys('rsa', rsaPublicKey, rsaKeys)
+  yield* validatePublicKeys('ecdsa', ecdsaPublicKey, ecdsaKeys)
 }
 
-function* keySetMistakes({ jwks, issuers }: AuthConfig): Generator<Diagnostic> {
-  yield* keyFileMistakes(jwks.endpoint, 'jwks')
-  for (const { jwksUrl } of issuers) yield* keyFileMistakes(jwksUrl, 'issuers')
+function* validateKeySetFiles({ jwks, issuers }: AuthConfig): Generator<Diagnostic> {
+  yield* validateKeySetFile(jwks.endpoint, 'jwks')
+  for (const { jwksUrl } of issuers) yield* validateKeySetFile(jwksUrl, 'issuers')
 }
 
-function* keyFileMistakes(endpoint: string, at: 'jwks' | 'issuers'): Generator<Diagnostic> {
+function* validateKeySetFile(endpoint: string, at: 'jwks' | 'issuers'): Generator<Diagnostic> {
   if (!/^file:/i.test(endpoint)) return
   try {
     parseJwks(readJwksFile(new URL(endpoint)), at === 'issuers')
@@ -265,7 +266,7 @@ function* keyFileMistakes(endpoint: string, at: 'jwks' | 'issuers'): Generator<D
   }
 }
 
-function* keyMistakes(
+function* validatePublicKeys(
   kind: string,
   pem: string,
   read: (pem: string) => readonly VerificationKey[],
@@ -273,8 +274,8 @@ function* keyMistakes(
   try {
     if (pem !== '') read(pem)
   } catch (error) {
-    const mistake = `parse ${kind} public key: ${toError(error).message}`
-    yield { at: `${kind}_public_key`, text: mistake }
+    const message = `parse ${kind} public key: ${toError(error).message}`
+    yield { at: `${kind}_public_key`, text: message }
   }
 }
 
@@ -283,6 +284,6 @@ function isTenantId(id: string): boolean {
   return id === '' || /^[A-Za-z0-9._-]{1,64}$/.test(id)
 }
 
-export function isNamed(value: string): boolean {
+export function isNonEmpty(value: string): boolean {
   return value !== ''
 }

@@ -14,15 +14,18 @@ function tenantOf(id: string, domain: string) {
 test.each([
   ['acme', 'globex'],
   ['globex', 'acme'],
-])('TenantVerifiers: the lowest id wins a contested domain when added in the order %s, %s', (...ids) => {
-  const tenants = new TenantVerifiers(FACTORY, [])
-  for (const id of ids) tenants.set(id, tenantOf(id, 'Shop.example.com'))
-  expect(tenants.domains.get('shop.example.com')).toBe('acme')
-  tenants.set('acme', undefined)
-  expect(tenants.domains.get('shop.example.com')).toBe('globex')
-  tenants.set('globex', tenantOf('globex', 'globex.example.com'))
-  expect([...tenants.domains]).toEqual([['globex.example.com', 'globex']])
-})
+])(
+  'TenantVerifiers: the lowest id wins a contested domain when added in the order %s, %s',
+  (...ids) => {
+    const tenants = new TenantVerifiers(FACTORY, [])
+    for (const id of ids) tenants.set(id, tenantOf(id, 'Shop.example.com'))
+    expect(tenants.domains.get('shop.example.com')).toBe('acme')
+    tenants.set('acme', undefined)
+    expect(tenants.domains.get('shop.example.com')).toBe('globex')
+    tenants.set('globex', tenantOf('globex', 'globex.example.com'))
+    expect([...tenants.domains]).toEqual([['globex.example.com', 'globex']])
+  },
+)
 
 test('TenantVerifiers: a tenant from the configuration file keeps its domain', () => {
   const tenants = new TenantVerifiers(FACTORY, [tenantOf('globex', 'shop.example.com')])

@@ -1,5 +1,5 @@
 import type { TokenVerifier } from './jwt-verifier.ts'
-import { type AuthConfig, type TenantConfig, domainsOf } from './settings.ts'
+import { type AuthConfig, type TenantConfig, getTenantDomains } from './settings.ts'
 
 export interface VerifierFactory {
   open(auth: AuthConfig): TokenVerifier
@@ -16,22 +16,22 @@ export class TenantVerifiers {
   /** Maps domains to tenant ids: `acme.example.com` → `acme`. */
   readonly domains = new Map<string, string>()
   /** Ids of the tenants whose tunnels stay open after their token expires. */
-  readonly outliving = new Set<string>()
+  readonly expiryExemptTenants = new Set<string>()
   private readonly factory: VerifierFactory
-  private readonly ofFile: ReadonlySet<string>
+  private readonly staticTenants: ReadonlySet<string>
   private readonly tenants = new Map<string, TenantConfig>()
   /**
    * All tenants that list each domain. Tenants created on different sides of a network partition
    * can have the same domain.
    */
-  private readonly claims = new Map<string, readonly string[]>()
+  private readonly claimantsByDomain = new Map<string, readonly string[]>()
   /** Whether tenants exist or have ever existed. */
-  areInUse = false
+  hasHadTenants = false
 
-  constructor(factory: VerifierFactory, ofFile: readonly TenantConfig[]) {
+  constructor(factory: VerifierFactory, staticTenants: readonly TenantConfig[]) {
     this.factory = factory
-    this.ofFile = new Set(ofFile.map(({ id }) => id))
-    for (const tenant of ofFile) this.set(tenant.id, tenant)
+    this.staticTenants = new Set(staticTenants.map(({ id }) => id))
+    for (const tenant of staticTenants) this.set(tenant.id, tenant)
   }
 
   all(): Iterable<TenantConfig> {
@@ -41,15 +41,15 @@ export class TenantVerifiers {
   /**
    * Returns the tenants that list the domain, which must be normalized as by `getTenantDomains`.
    */
-  claimantsOf(domain: string): readonly string[] {
-    return this.claims.get(domain) ?? []
+  getDomainClaimants(domain: string): readonly string[] {
+    return this.claimantsByDomain.get(domain) ?? []
   }
 
   /** Adds or replaces a tenant. Passing undefined deletes the tenant. */
   set(id: string, tenant: TenantConfig | undefined): void {
-    this.areInUse = true
-    const before = this.tenants.get(id)
-    if (before !== undefined) this.remove(before)
+    this.hasHadTenants = true
+    const previous = this.tenants.get(id)
+    if (previous !== undefined) this.remove(previous)
     if (tenant !== undefined) this.add(tenant)
   }
 
@@ -57,18 +57,18 @@ export class TenantVerifiers {
     const { id, auth } = tenant
     this.tenants.set(id, tenant)
     this.verifiers.set(id, this.factory.open(auth))
-    if (auth.disableDisconnectOnExpiry) this.outliving.add(id)
-    for (const domain of domainsOf(tenant))
-      this.setClaimants(domain, [...this.claimantsOf(domain), id])
+    if (auth.disableDisconnectOnExpiry) this.expiryExemptTenants.add(id)
+    for (const domain of getTenantDomains(tenant))
+      this.setClaimants(domain, [...this.getDomainClaimants(domain), id])
   }
 
   private remove({ id, auth, domains }: TenantConfig): void {
     this.tenants.delete(id)
     this.factory.close(auth)
     this.verifiers.delete(id)
-    this.outliving.delete(id)
-    for (const domain of domainsOf({ domains })) {
-      const others = this.claimantsOf(domain).filter((other) => other !== id)
+    this.expiryExemptTenants.delete(id)
+    for (const domain of getTenantDomains({ domains })) {
+      const others = this.getDomainClaimants(domain).filter((other) => other !== id)
       this.setClaimants(domain, others)
     }
   }
@@ -78,12 +78,12 @@ export class TenantVerifiers {
    * file wins, otherwise the lowest id.
    */
   private setClaimants(name: string, ids: readonly string[]): void {
-    const owner = ids.find((id) => this.ofFile.has(id)) ?? ids.toSorted()[0]
+    const owner = ids.find((id) => this.staticTenants.has(id)) ?? ids.toSorted()[0]
     if (owner === undefined) {
-      this.claims.delete(name)
+      this.claimantsByDomain.delete(name)
       this.domains.delete(name)
     } else {
-      this.claims.set(name, ids)
+      this.claimantsByDomain.set(name, ids)
       this.domains.set(name, owner)
     }
   }

@@ -24,17 +24,17 @@ export class TokenCache {
   }
 
   /** Returns the cached grant if the token was verified under this version of the keys. */
-  get(hashed: string, keysVersion: number): Grant | undefined {
-    const entry = this.entries.get(hashed)
+  get(tokenHash: string, keysVersion: number): Grant | undefined {
+    const entry = this.entries.get(tokenHash)
     if (entry === undefined) return undefined
-    this.entries.delete(hashed)
+    this.entries.delete(tokenHash)
     if (entry.keysVersion !== keysVersion) return undefined
-    this.entries.set(hashed, entry)
+    this.entries.set(tokenHash, entry)
     return entry.grant
   }
 
-  set(hashed: string, grant: Grant, keysVersion: number): void {
-    this.entries.set(hashed, { grant, keysVersion })
+  set(tokenHash: string, grant: Grant, keysVersion: number): void {
+    this.entries.set(tokenHash, { grant, keysVersion })
   }
 }
 

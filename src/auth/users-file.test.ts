@@ -3,9 +3,9 @@ import { HTPASSWD } from '../../test/support/htpasswd.ts'
 import { parseUsers } from './users-file.ts'
 
 test('parses users, ignoring comments and blank lines, with any line ending', () => {
-  const { hashes, mistakes } = parseUsers(`# team\r\n${HTPASSWD.ann}:Ann\r\n\n ${HTPASSWD.bob} \r`)
+  const { hashes, errors } = parseUsers(`# team\r\n${HTPASSWD.ann}:Ann\r\n\n ${HTPASSWD.bob} \r`)
   expect([...(hashes ?? [])].map((user) => user.join(':'))).toEqual([HTPASSWD.ann, HTPASSWD.bob])
-  expect(mistakes).toEqual([])
+  expect(errors).toEqual([])
 })
 
 test.each([
@@ -17,8 +17,8 @@ test.each([
   ['a cost of hours', HTPASSWD.ann.replace('$05$', '$31$')],
   ['a user twice', HTPASSWD.ann.replace('ann', 'bob')],
 ])('a line with %s is skipped and reported by line number only', (_, line) => {
-  const { hashes, mistakes } = parseUsers(`${HTPASSWD.bob}\n${line}\n`)
+  const { hashes, errors } = parseUsers(`${HTPASSWD.bob}\n${line}\n`)
   expect([...(hashes ?? [])].map((user) => user.join(':'))).toEqual([HTPASSWD.bob])
-  expect(mistakes).toEqual([expect.stringMatching(/^line 2 /)])
-  expect(mistakes[0]).not.toContain('hunter2')
+  expect(errors).toEqual([expect.stringMatching(/^line 2 /)])
+  expect(errors[0]).not.toContain('hunter2')
 })

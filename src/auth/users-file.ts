@@ -8,7 +8,7 @@ export interface UsersFile {
    * Parse errors. They refer to lines by number only, because a line may contain a plaintext
    * password.
    */
-  readonly mistakes: readonly string[]
+  readonly errors: readonly string[]
 }
 
 /**
@@ -19,9 +19,9 @@ const BCRYPT = /^\$2[aby]\$(?:0[4-9]|1[0-7])\$[./A-Za-z0-9]{53}$/
 
 export function readUsersFile(path: string): UsersFile {
   const content = readText(path)
-  if ('refused' in content) return { hashes: undefined, mistakes: [`${path} ${content.refused}`] }
-  const { hashes, mistakes } = parseUsers(content.text)
-  return { hashes, mistakes: mistakes.map((mistake) => `${path}: ${mistake}`) }
+  if ('refused' in content) return { hashes: undefined, errors: [`${path} ${content.refused}`] }
+  const { hashes, errors } = parseUsers(content.text)
+  return { hashes, errors: errors.map((error) => `${path}: ${error}`) }
 }
 
 /**
@@ -29,18 +29,18 @@ export function readUsersFile(path: string): UsersFile {
  */
 export function parseUsers(text: string): UsersFile {
   const hashes = new Map<string, string>()
-  const mistakes: string[] = []
+  const errors: string[] = []
   for (const [index, line] of text.split(/\r\n|\r|\n/).entries()) {
     // nginx allows a comment as a third field.
     const [name = '', hash = ''] = line.trim().split(':')
     if (line.trim() === '' || name.startsWith('#')) continue
     if (name === '' || !BCRYPT.test(hash)) {
-      mistakes.push(`line ${index + 1} is not a name and a bcrypt hash; write it with htpasswd -B`)
+      errors.push(`line ${index + 1} is not a name and a bcrypt hash; write it with htpasswd -B`)
     } else if (hashes.has(name)) {
-      mistakes.push(`line ${index + 1} repeats the user of an earlier line`)
+      errors.push(`line ${index + 1} repeats the user of an earlier line`)
     } else {
       hashes.set(name, hash)
     }
   }
-  return { hashes, mistakes }
+  return { hashes, errors }
 }

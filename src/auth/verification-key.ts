@@ -6,7 +6,7 @@ import {
   type KeyObject,
   X509Certificate,
 } from 'node:crypto'
-import { pemBlocks, unwrapped } from '../std/key-text.ts'
+import { parsePemBlocks, unquote } from '../std/key-text.ts'
 
 /** A key that verifies signatures. */
 export interface VerificationKey {
@@ -39,25 +39,25 @@ const ECDSA: ReadonlyMap<string | undefined, readonly string[]> = new Map([
  * Creates an HMAC key from the secret's UTF-8 bytes. Throws if the secret is actually a public key.
  */
 export function hmacKey(secret: string): VerificationKey {
-  if (isPublicKey(secret)) throw new Error(`the secret ${PUBLIC_AS_SECRET}`)
-  return verificationKey(createSecretKey(secret, 'utf8'), HMAC)
+  if (isPublicKey(secret)) throw new Error(`the secret ${PUBLIC_KEY_AS_SECRET_ERROR}`)
+  return createVerificationKey(createSecretKey(secret, 'utf8'), HMAC)
 }
 
-export const PUBLIC_AS_SECRET = 'is a public key, with which anyone could sign tokens'
+export const PUBLIC_KEY_AS_SECRET_ERROR = 'is a public key, with which anyone could sign tokens'
 
 /** Whether the string is a public key or certificate in PEM, base64, JWK or SSH format. */
 export function isPublicKey(text: string): boolean {
-  const bare = unwrapped(text)
+  const bare = unquote(text)
   const decoded = Buffer.from(bare, 'base64')
   const inner = decoded.toString('latin1')
-  if (PUBLIC_FORMS.some((form) => form.test(bare) || form.test(inner))) return true
+  if (PUBLIC_KEY_PATTERNS.some((form) => form.test(bare) || form.test(inner))) return true
   return [
     () => createPublicKey({ key: decoded, format: 'der', type: 'spki' }),
     () => new X509Certificate(decoded),
   ].some((read) => decoded[0] === 0x30 && succeeds(read))
 }
 
-const PUBLIC_FORMS = [
+const PUBLIC_KEY_PATTERNS = [
   /BEGIN [A-Z\d ]{0,20}(?:PUBLIC KEY|CERTIFICATE)/,
   /^(?:ssh|ecdsa)-\S+ AAAA/,
   /"kty"\s*:\s*"(?:RSA|EC|OKP)"/,
@@ -76,12 +76,12 @@ function succeeds(action: () => unknown): boolean {
  * Parses RSA public keys and certificates from PEM. Throws a descriptive Error on invalid input.
  */
 export function rsaKeys(pem: string): VerificationKey[] {
-  return publicPems(pem).map(rsaKey)
+  return splitPublicPems(pem).map(rsaKey)
 }
 
 /** Parses ECDSA public keys and certificates (P-256, P-384 or P-521) from PEM. */
 export function ecdsaKeys(pem: string): VerificationKey[] {
-  return publicPems(pem).map(ecdsaKey)
+  return splitPublicPems(pem).map(ecdsaKey)
 }
 
 export function rsaKey(pem: string): VerificationKey {
@@ -91,7 +91,7 @@ export function rsaKey(pem: string): VerificationKey {
   if (modulusLength < RSA_BITS_MIN) {
     throw new Error(`${modulusLength} bits are too few, ${RSA_BITS_MIN} is the least`)
   }
-  return verificationKey(key, RSA)
+  return createVerificationKey(key, RSA)
 }
 
 export function ecdsaKey(pem: string): VerificationKey {
@@ -100,7 +100,7 @@ export function ecdsaKey(pem: string): VerificationKey {
   const { namedCurve } = key.asymmetricKeyDetails ?? {}
   const algorithms = ECDSA.get(namedCurve)
   if (algorithms === undefined) throw new Error(`the curve ${namedCurve} is not supported`)
-  return verificationKey(key, algorithms)
+  return createVerificationKey(key, algorithms)
 }
 
 /** Why a key cannot be used. */
@@ -112,22 +112,23 @@ export interface UnusableKey {
  * Converts a JWK to a verification key. Returns undefined if it is not meant for verifying
  * signatures.
  */
-export function keyOfJwk(jwk: JsonWebKey): VerificationKey | UnusableKey | undefined {
+export function parseJwk(jwk: JsonWebKey): VerificationKey | UnusableKey | undefined {
   const { kid, use, key_ops: operations } = jwk
   if (use !== undefined && use !== 'sig') return undefined
   if (Array.isArray(operations) && !operations.includes('verify')) return undefined
   const key = importJwk(jwk)
   if (key === undefined) return { unusable: 'it is malformed, or of an unknown kind' }
-  const tooShort = shortness(key)
+  const tooShort = checkKeyLength(key)
   if (tooShort !== undefined) return { unusable: tooShort }
-  const possible = algorithmsOf(key)
-  if (possible.length === 0) return { unusable: 'no algorithm is known for it' }
-  const algorithms = typeof jwk['alg'] === 'string' ? possible.filter(is(jwk['alg'])) : possible
+  const supported = getKeyAlgorithms(key)
+  if (supported.length === 0) return { unusable: 'no algorithm is known for it' }
+  const algorithms =
+    typeof jwk['alg'] === 'string' ? supported.filter(equalTo(jwk['alg'])) : supported
   if (algorithms.length === 0) return { unusable: 'its alg is not one that it can be used with' }
-  return verificationKey(key, algorithms, typeof kid === 'string' ? kid : undefined)
+  return createVerificationKey(key, algorithms, typeof kid === 'string' ? kid : undefined)
 }
 
-function verificationKey(
+function createVerificationKey(
   key: KeyObject,
   algorithms: readonly string[],
   id?: string,
@@ -150,7 +151,7 @@ function importJwk(jwk: JsonWebKey): KeyObject | undefined {
  * Returns an error if the key is too short for the library, which also fails on an empty secret.
  * The minimum length of non-empty secrets is configurable (`auth.min_key_bytes`).
  */
-function shortness(key: KeyObject): string | undefined {
+function checkKeyLength(key: KeyObject): string | undefined {
   const { symmetricKeySize, asymmetricKeyType, asymmetricKeyDetails } = key
   if (symmetricKeySize === 0) return 'it is empty'
   const { modulusLength = 0 } = asymmetricKeyDetails ?? {}
@@ -160,7 +161,7 @@ function shortness(key: KeyObject): string | undefined {
 }
 
 /** Returns the algorithms that a public, private or secret key supports, most common first. */
-export function algorithmsOf(key: KeyObject): readonly string[] {
+export function getKeyAlgorithms(key: KeyObject): readonly string[] {
   const { namedCurve } = key.asymmetricKeyDetails ?? {}
   switch (key.asymmetricKeyType) {
     case undefined:
@@ -180,13 +181,13 @@ export function algorithmsOf(key: KeyObject): readonly string[] {
  * Splits PEM text into its public keys and certificates. CA certificates in a chain are dropped,
  * because they are not meant for verifying tokens.
  */
-export function publicPems(text: string): string[] {
+export function splitPublicPems(text: string): string[] {
   // Node would derive the public key, but a private key here is a misconfiguration worth reporting.
   if (text.includes('PRIVATE KEY')) throw new Error('it is a private key')
-  const blocks = pemBlocks(text).filter(({ label }) => !label.endsWith('PARAMETERS'))
+  const blocks = parsePemBlocks(text).filter(({ label }) => !label.endsWith('PARAMETERS'))
   if (blocks.length === 0) throw new Error('it is not a public key in PEM')
   if (blocks.length > KEYS_MAX) throw new Error(`it has more than ${KEYS_MAX} keys`)
-  const read = blocks.map(({ label, pem = '' }, index) => {
+  const parsed = blocks.map(({ label, pem = '' }, index) => {
     try {
       const certificate = label.endsWith('CERTIFICATE') ? new X509Certificate(pem) : undefined
       return { pem, key: createPublicKey(pem), certificate }
@@ -194,13 +195,13 @@ export function publicPems(text: string): string[] {
       throw new Error(`key ${index + 1} is cut off or damaged`, { cause })
     }
   })
-  const isAuthority = (key: KeyObject): boolean =>
-    read.some((other) => !other.key.equals(key) && other.certificate?.verify(key) === true)
-  return read.filter(({ key }) => !isAuthority(key)).map(({ pem }) => pem)
+  const isCa = (key: KeyObject): boolean =>
+    parsed.some((other) => !other.key.equals(key) && other.certificate?.verify(key) === true)
+  return parsed.filter(({ key }) => !isCa(key)).map(({ pem }) => pem)
 }
 
-function is(wanted: string): (value: string) => boolean {
-  return (value) => value === wanted
+function equalTo(expected: string): (value: string) => boolean {
+  return (value) => value === expected
 }
 
 /** An HMAC key must be at least as long as the hash output, 32 bytes for HS256 (RFC 7518 §3.2). */
@@ -210,11 +211,11 @@ export const HMAC_BYTES_MIN = 32
  * Whether the key is an HMAC secret shorter than `byteLength`. Short secrets can be brute-forced to
  * forge tokens.
  */
-export function isShorter({ key }: VerificationKey, byteLength: number): boolean {
+export function isSecretShorterThan({ key }: VerificationKey, byteLength: number): boolean {
   return key.symmetricKeySize !== undefined && key.symmetricKeySize < byteLength
 }
 
 /** Formats a message fragment such as `has fewer than 32 bytes`. */
-export function fewerThan(byteLength: number): string {
+export function describeTooShort(byteLength: number): string {
   return `has fewer than ${byteLength} bytes`
 }

@@ -1,4 +1,4 @@
-import { fieldValue } from '../http/fields.ts'
+import { headerValue } from '../http/headers.ts'
 import type { ResponseHead } from '../http1/head/head-parser.ts'
 import { ResponseReader } from '../http1/response-reader.ts'
 import type { ResponseHandler } from '../http1/response-reader.ts'
@@ -25,7 +25,7 @@ export interface BenchClientEvents {
 export interface BenchClientOptions extends BenchClientEvents {
   readonly pool: SocketPool
   /** Builds the raw request (head and body) for an endpoint as a latin1 string. */
-  readonly requestTo: (endpointId: string) => string
+  readonly buildRequest: (endpointId: string) => string
   /** Expected response body length in bytes. */
   readonly size: number
   readonly timeoutMs: number
@@ -46,10 +46,10 @@ export class BenchClient implements PooledSocketHandler, ResponseHandler {
   private readonly timer: NodeJS.Timeout
   private socket: PooledSocket | undefined
   private reader: ResponseReader | undefined
-  private sentMs = 0
+  private sentAtMs = 0
   private status = 0
   private bodyBytes = 0
-  private mayReuse = false
+  private isKeepAlive = false
 
   constructor(options: BenchClientOptions) {
     this.options = options
@@ -57,11 +57,11 @@ export class BenchClient implements PooledSocketHandler, ResponseHandler {
   }
 
   send(): void {
-    const { next, finished, pool, requestTo } = this.options
+    const { next, finished, pool, buildRequest } = this.options
     const endpointId = next()
     if (endpointId === undefined) {
       clearTimeout(this.timer)
-      this.drop()
+      this.closeSocket()
       return finished()
     }
     this.bodyBytes = 0
@@ -71,16 +71,16 @@ export class BenchClient implements PooledSocketHandler, ResponseHandler {
       decodeLatin1,
     })
     this.timer.refresh()
-    this.sentMs = performance.now()
+    this.sentAtMs = performance.now()
     this.socket ??= pool.dial(this)
-    this.socket.write(requestTo(endpointId))
+    this.socket.write(buildRequest(endpointId))
   }
 
   // PooledSocketHandler callbacks.
 
   received(chunk: Uint8Array): void {
     const { reader } = this
-    if (reader === undefined) return this.drop()
+    if (reader === undefined) return this.closeSocket()
     const rest = reader.push(chunk)
     if (rest.length > 0 || reader.violation !== undefined) this.fail('not HTTP')
   }
@@ -100,9 +100,9 @@ export class BenchClient implements PooledSocketHandler, ResponseHandler {
 
   informational(): void {}
 
-  head({ status, minorVersion, fields }: ResponseHead): void {
+  head({ status, minorVersion, headers }: ResponseHead): void {
     this.status = status
-    this.mayReuse = minorVersion === 1 && fieldValue(fields, 'connection') !== 'close'
+    this.isKeepAlive = minorVersion === 1 && headerValue(headers, 'connection') !== 'close'
   }
 
   data(bytes: Uint8Array): void {
@@ -111,22 +111,22 @@ export class BenchClient implements PooledSocketHandler, ResponseHandler {
 
   end(): void {
     this.reader = undefined
-    if (!this.mayReuse) this.drop()
+    if (!this.isKeepAlive) this.closeSocket()
     if (this.status !== 200) this.options.failed(`status ${this.status}`)
     else if (this.bodyBytes !== this.options.size) this.options.failed('wrong length')
-    else this.options.succeeded(performance.now() - this.sentMs)
+    else this.options.succeeded(performance.now() - this.sentAtMs)
     // Defer the next request, because it replaces the reader, which is still inside `push`.
     setImmediate(() => this.send())
   }
 
   private fail(kind: string): void {
     this.reader = undefined
-    this.drop()
+    this.closeSocket()
     this.options.failed(kind)
     setImmediate(() => this.send())
   }
 
-  private drop(): void {
+  private closeSocket(): void {
     this.socket?.destroy()
     this.socket = undefined
   }

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
 import { formatReport } from './bench-report.ts'
-import { progressLine } from './progress-bar.ts'
-import { Tally } from './tally.ts'
+import { formatProgressLine } from './progress-bar.ts'
+import { BenchStats } from './bench-stats.ts'
 
-function tally(): Tally {
-  const counted = new Tally()
+function tally(): BenchStats {
+  const counted = new BenchStats()
   for (let i = 0; i < 6; i += 1) counted.succeeded(2)
   counted.failed('ECONNRESET')
   counted.failed('status 502')
@@ -32,7 +32,7 @@ test('formatReport: text output starts with the throughput line, which scripts p
 })
 
 test('formatReport: a run without failures lists no errors', () => {
-  const counted = new Tally()
+  const counted = new BenchStats()
   counted.succeeded(1)
   expect(formatReport(counted.report(100), 'text')).not.toContain('Errors')
 })
@@ -44,8 +44,8 @@ test('formatReport: JSON output is one line with the whole report', () => {
   expect(JSON.parse(text)).toEqual(report)
 })
 
-test('progressLine: shows the percentage completed, capped at 100%', () => {
-  expect(progressLine(50, 200)).toBe(`[${'█'.repeat(7).padEnd(30)}]  25%  50/200`)
-  expect(progressLine(0, 200)).toContain('  0%')
-  expect(progressLine(300, 200)).toContain('100%')
+test('formatProgressLine: shows the percentage completed, capped at 100%', () => {
+  expect(formatProgressLine(50, 200)).toBe(`[${'█'.repeat(7).padEnd(30)}]  25%  50/200`)
+  expect(formatProgressLine(0, 200)).toContain('  0%')
+  expect(formatProgressLine(300, 200)).toContain('100%')
 })

@@ -24,16 +24,17 @@ export function formatReport(report: BenchReport, output: BenchHttpConfig['outpu
 function formatText(report: BenchReport): string {
   const { requests, failed, durationMs, throughput, latencyMs, errors } = report
   const { p50, p90, p99, p999, max } = latencyMs
-  const kinds = Object.entries(errors).map(([kind, count]) => `  ${count} × ${kind}`)
+  const errorLines = Object.entries(errors).map(([kind, count]) => `  ${count} × ${kind}`)
   return [
     `Throughput: ${throughput.toFixed(2)} requests/sec`,
     `Requests:   ${requests} in ${formatDuration(Math.round(durationMs))}, ${failed} failed`,
-    `Latency:    p50 ${ms(p50)}  p90 ${ms(p90)}  p99 ${ms(p99)}  p99.9 ${ms(p999)}  max ${ms(max)}`,
-    ...(kinds.length === 0 ? [] : ['Errors:', ...kinds]),
+    `Latency:    p50 ${formatMs(p50)}  p90 ${formatMs(p90)}  p99 ${formatMs(p99)}  ` +
+      `p99.9 ${formatMs(p999)}  max ${formatMs(max)}`,
+    ...(errorLines.length === 0 ? [] : ['Errors:', ...errorLines]),
     '',
   ].join('\n')
 }
 
-function ms(durationMs: number): string {
+function formatMs(durationMs: number): string {
   return `${durationMs.toFixed(durationMs < 10 ? 2 : 0)}ms`
 }

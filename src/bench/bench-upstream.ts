@@ -18,14 +18,14 @@ export class BenchUpstream implements ListenerTunnelHandler {
   private readonly tunnel: ListenerTunnel
   private readonly response: Uint8Array
   private readonly logger: Logger
-  private connectedOnce: () => void = () => {}
-  private refusedOnce: (reason: Error) => void = () => {}
+  private resolveReady: () => void = () => {}
+  private rejectReady: (reason: Error) => void = () => {}
   /** The reason for the most recent disconnect or rejection. */
   lastReason: Error | undefined
   /** Resolves on the first successful connection. Rejects if the server rejects the listener. */
   readonly ready = new Promise<void>((resolve, reject) => {
-    this.connectedOnce = resolve
-    this.refusedOnce = reject
+    this.resolveReady = resolve
+    this.rejectReady = reject
   })
 
   /** `response` is the raw HTTP response, including head and body. */
@@ -50,7 +50,7 @@ export class BenchUpstream implements ListenerTunnelHandler {
   }
 
   connected(): void {
-    this.connectedOnce()
+    this.resolveReady()
   }
 
   disconnected(reason: Error): void {
@@ -60,7 +60,7 @@ export class BenchUpstream implements ListenerTunnelHandler {
 
   refused(reason: Error): void {
     this.lastReason = reason
-    this.refusedOnce(reason)
+    this.rejectReady(reason)
   }
 }
 
@@ -70,7 +70,7 @@ const HEAD_BYTES_MAX = 64 * 1024
 class BenchRequest implements StreamHandler {
   private readonly stream: Stream
   private readonly response: Uint8Array
-  private readonly heads = new HeadReader(HEAD_BYTES_MAX, decodeLatin1)
+  private readonly headReader = new HeadReader(HEAD_BYTES_MAX, decodeLatin1)
   private body: BodyDecoder | undefined
 
   constructor(stream: Stream, response: Uint8Array) {
@@ -94,7 +94,7 @@ class BenchRequest implements StreamHandler {
   reset(): void {}
 
   private readHead(bytes: Uint8Array): void {
-    const progress = this.heads.push(bytes)
+    const progress = this.headReader.push(bytes)
     if (progress.kind === 'more') return
     const head = progress.kind === 'head' ? parseRequestHead(progress.text) : progress.violation
     const framing = head instanceof HttpViolation ? head : requestBodyFraming(head)

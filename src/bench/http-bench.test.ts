@@ -110,7 +110,7 @@ function benchAt(url: string, ...flags: string[]): HttpBench {
   const urls = [`--connect.proxy-url=${url}`, `--connect.upstream-url=${url}`]
   const { config } = loadCommand({
     root: benchHttpConfig,
-    own: section({}),
+    flags: section({}),
     argv: [...urls, ...flags],
     env: {},
   })
@@ -207,12 +207,15 @@ test('HttpBench: fails if the endpoints do not become reachable before the timeo
   })
 })
 
-test.each(['connect', 'server'])('HttpBench: the config file accepts the server URLs under `%s`', (name) => {
-  const folder = mkdtempSync(join(tmpdir(), 'piko-'))
-  const path = join(folder, 'bench.yaml')
-  writeFileSync(path, `${name}:\n  proxy_url: http://piko.example:80\n  timeout: 7s\n`)
-  const argv = ['--config.path', path]
-  const { config } = loadCommand({ root: benchHttpConfig, own: section({}), argv, env: {} })
-  expect(config.connect).toMatchObject({ proxyUrl: 'http://piko.example:80', timeoutMs: 7_000 })
-  rmSync(folder, { recursive: true })
-})
+test.each(['connect', 'server'])(
+  'HttpBench: the config file accepts the server URLs under `%s`',
+  (name) => {
+    const folder = mkdtempSync(join(tmpdir(), 'piko-'))
+    const path = join(folder, 'bench.yaml')
+    writeFileSync(path, `${name}:\n  proxy_url: http://piko.example:80\n  timeout: 7s\n`)
+    const argv = ['--config.path', path]
+    const { config } = loadCommand({ root: benchHttpConfig, flags: section({}), argv, env: {} })
+    expect(config.connect).toMatchObject({ proxyUrl: 'http://piko.example:80', timeoutMs: 7_000 })
+    rmSync(folder, { recursive: true })
+  },
+)

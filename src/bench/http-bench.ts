@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { Logger } from '../log/logger.ts'
 import { MuxShared } from '../mux/mux-connection.ts'
 import { encodeLatin1 } from '../net/http/latin1.ts'
-import type { TurnFlush } from '../net/loop/turn-flush.ts'
+import type { BatchFlusher } from '../net/loop/batch-flusher.ts'
 import { Http2Pool } from '../net/pool/http2-pool.ts'
 import { SocketPool } from '../net/pool/socket-pool.ts'
 import { ClientTls } from '../net/tls/client-tls.ts'
@@ -14,7 +14,7 @@ import type { BenchReport } from './bench-report.ts'
 import { BenchUpstream } from './bench-upstream.ts'
 import { Http2BenchClient } from './http2-bench-client.ts'
 import type { BenchHttpConfig } from './settings.ts'
-import { Tally } from './tally.ts'
+import { BenchStats } from './bench-stats.ts'
 
 /**
  * `upstreams`: the upstreams could not connect. `endpoints`: the upstreams connected, but requests
@@ -43,10 +43,10 @@ export class HttpBench {
   private readonly config: BenchHttpConfig
   private readonly endpointIds: readonly string[]
   private readonly upstreams: readonly BenchUpstream[]
-  private readonly http1: SocketPool
-  private readonly http2: Http2Pool
+  private readonly http1Pool: SocketPool
+  private readonly http2Pool: Http2Pool
   private readonly body: string
-  private readonly tally = new Tally()
+  private readonly stats = new BenchStats()
 
   constructor(config: BenchHttpConfig, logger: Logger) {
     this.config = config
@@ -57,14 +57,14 @@ export class HttpBench {
     this.endpointIds = Array.from({ length: endpointCount }, (_, index) => `bench-${index}`)
     const runtime = new MuxShared()
     this.upstreams = this.createUpstreams(runtime, logger.child('upstream'))
-    const address = addressOf(config.connect.proxyUrl)
-    this.http1 = createHttp1Pool(address, runtime.turn)
-    this.http2 = createHttp2Pool(address)
+    const address = parseProxyAddress(config.connect.proxyUrl)
+    this.http1Pool = createHttp1Pool(address, runtime.turn)
+    this.http2Pool = createHttp2Pool(address)
   }
 
   /** Number of completed requests, whether successful or failed. */
   get doneCount(): number {
-    return this.tally.count
+    return this.stats.count
   }
 
   /**
@@ -77,11 +77,11 @@ export class HttpBench {
       await this.connect()
       const startedMs = performance.now()
       await this.sendAll(this.config.requests, signal)
-      return this.tally.report(performance.now() - startedMs)
+      return this.stats.report(performance.now() - startedMs)
     } finally {
       for (const upstream of this.upstreams) upstream.close()
-      this.http1.close()
-      this.http2.close()
+      this.http1Pool.close()
+      this.http2Pool.close()
     }
   }
 
@@ -90,15 +90,15 @@ export class HttpBench {
     const deadlineMs = performance.now() + timeoutMs
     for (const upstream of this.upstreams) upstream.start()
     const connected = Promise.all(this.upstreams.map(async ({ ready }) => ready))
-    await within(connected, timeoutMs).catch((late: unknown) => {
-      const cause = this.upstreams.find(({ lastReason }) => lastReason)?.lastReason ?? late
+    await withTimeout(connected, timeoutMs).catch((timeoutError: unknown) => {
+      const cause = this.upstreams.find(({ lastReason }) => lastReason)?.lastReason ?? timeoutError
       throw new BenchError('upstreams', 'the upstreams cannot connect', { cause })
     })
     // In a cluster, it takes a moment for gossip to propagate every endpoint to every node.
-    const reached = this.endpointIds.map(async (endpointId) => {
-      return waitUntil(async () => this.probe(endpointId), deadlineMs)
+    const probes = this.endpointIds.map(async (endpointId) => {
+      return retryUntilSuccess(async () => this.probe(endpointId), deadlineMs)
     })
-    await Promise.all(reached).catch((cause: unknown) => {
+    await Promise.all(probes).catch((cause: unknown) => {
       throw new BenchError('endpoints', 'requests do not reach the upstreams', { cause })
     })
   }
@@ -124,41 +124,41 @@ export class HttpBench {
   }
 
   private async sendAll(requestCount: number, signal: AbortSignal): Promise<void> {
-    let left = requestCount
+    let remaining = requestCount
     const next = (): string | undefined => {
-      if (left === 0 || signal.aborted) return undefined
-      left -= 1
+      if (remaining === 0 || signal.aborted) return undefined
+      remaining -= 1
       const index = randomBelow(Math.random, this.endpointIds.length)
       return this.endpointIds[index]
     }
     const clients = Array.from({ length: this.config.clients }, async () => {
       return new Promise<void>((finished) => {
-        const { tally } = this
-        const succeeded = (durationMs: number): void => tally.succeeded(durationMs)
-        this.startClient({ next, succeeded, failed: (kind) => tally.failed(kind), finished })
+        const { stats } = this
+        const succeeded = (durationMs: number): void => stats.succeeded(durationMs)
+        this.startClient({ next, succeeded, failed: (kind) => stats.failed(kind), finished })
       })
     })
     await Promise.all(clients)
   }
 
   private startClient(events: BenchClientEvents): void {
-    const { http1, http2, config } = this
+    const { http1Pool, http2Pool, config } = this
     const options = { ...events, timeoutMs: REQUEST_TIMEOUT_MS }
     if (config.http2) {
       const { host: authority } = new URL(config.connect.proxyUrl)
       const body = Buffer.from(this.body)
-      new Http2BenchClient({ ...options, pool: http2, authority, body }).send()
+      new Http2BenchClient({ ...options, pool: http2Pool, authority, body }).send()
     } else {
-      const requestTo = (endpointId: string): string => this.requestTo(endpointId)
-      new BenchClient({ ...options, pool: http1, requestTo, size: config.size }).send()
+      const buildRequest = (endpointId: string): string => this.buildRequest(endpointId)
+      new BenchClient({ ...options, pool: http1Pool, buildRequest, size: config.size }).send()
     }
   }
 
-  private requestTo(endpointId: string): string {
+  private buildRequest(endpointId: string): string {
     const { host } = new URL(this.config.connect.proxyUrl)
-    const fields = `Host: ${host}\r\nX-Piko-Endpoint: ${endpointId}`
+    const headers = `Host: ${host}\r\nX-Piko-Endpoint: ${endpointId}`
     const length = `Content-Length: ${this.body.length}`
-    return `POST / HTTP/1.1\r\n${fields}\r\n${length}\r\n\r\n${this.body}`
+    return `POST / HTTP/1.1\r\n${headers}\r\n${length}\r\n\r\n${this.body}`
   }
 
   private createUpstreams(runtime: MuxShared, logger: Logger): BenchUpstream[] {
@@ -183,7 +183,7 @@ interface ProxyAddress extends HostPort {
   readonly tls: (() => ClientTls) | undefined
 }
 
-function addressOf(proxyUrl: string): ProxyAddress {
+function parseProxyAddress(proxyUrl: string): ProxyAddress {
   const { protocol, hostname, port } = new URL(proxyUrl)
   const isSecure = protocol === 'https:'
   const clientTls = new ClientTls()
@@ -195,7 +195,7 @@ function addressOf(proxyUrl: string): ProxyAddress {
 }
 
 /** Creates a pool that is used only for dialing. Each client keeps its own socket open. */
-function createHttp1Pool(address: ProxyAddress, turn: TurnFlush): SocketPool {
+function createHttp1Pool(address: ProxyAddress, flusher: BatchFlusher): SocketPool {
   return new SocketPool({
     address,
     tls: address.tls,
@@ -204,7 +204,7 @@ function createHttp1Pool(address: ProxyAddress, turn: TurnFlush): SocketPool {
     keepAliveMs: KEEP_ALIVE_MS,
     ageMaxMs: 0,
     reuse: 'none',
-    turn,
+    flusher,
   })
 }
 
@@ -221,13 +221,13 @@ function createHttp2Pool(address: ProxyAddress): Http2Pool {
 }
 
 /** Settles with the result of `promise`, or rejects after `timeoutMs`. */
-async function within<Value>(promise: Promise<Value>, timeoutMs: number): Promise<Value> {
+async function withTimeout<Value>(promise: Promise<Value>, timeoutMs: number): Promise<Value> {
   const timer = new AbortController()
-  const late = delay(timeoutMs, undefined, { signal: timer.signal }).then((): never => {
+  const timeout = delay(timeoutMs, undefined, { signal: timer.signal }).then((): never => {
     throw new Error('timeout')
   })
   try {
-    return await Promise.race([promise, late])
+    return await Promise.race([promise, timeout])
   } finally {
     timer.abort()
   }
@@ -239,7 +239,7 @@ const RETRY_MS = 50
  * Retries `attempt` until it returns undefined (success). Once the deadline has passed, rejects
  * with the failure reason from the last attempt.
  */
-async function waitUntil(
+async function retryUntilSuccess(
   attempt: () => Promise<string | undefined>,
   deadlineMs: number,
 ): Promise<void> {

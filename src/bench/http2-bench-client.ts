@@ -1,11 +1,11 @@
-import { ENDPOINT_FIELD } from '../protocol/header-fields.ts'
+import { ENDPOINT_HEADER } from '../protocol/piko-headers.ts'
 import type { PooledHttp2Connection } from '../net/pool/pooled-http2-connection.ts'
 import type { Http2Pool } from '../net/pool/http2-pool.ts'
 import { errorCode } from '../std/errors.ts'
 import type { BenchClientEvents } from './bench-client.ts'
 
 export interface Http2BenchClientOptions extends BenchClientEvents {
-  readonly pool: Pick<Http2Pool, 'obtain'>
+  readonly pool: Pick<Http2Pool, 'acquire'>
   readonly authority: string
   /** The request body. Response bodies are expected to have the same length. */
   readonly body: Buffer
@@ -28,7 +28,7 @@ export class Http2BenchClient {
     const endpointId = next()
     if (endpointId === undefined) return finished()
     const startedMs = performance.now()
-    pool.obtain((outcome) => {
+    pool.acquire((outcome) => {
       if (outcome === 'http/1.1') this.fail('no HTTP/2')
       else if (outcome instanceof Error) this.fail(errorCode(outcome) ?? 'connection lost')
       else this.request(outcome, endpointId, startedMs)
@@ -37,15 +37,15 @@ export class Http2BenchClient {
 
   private request(connection: PooledHttp2Connection, endpointId: string, startedMs: number): void {
     const { authority, body, timeoutMs } = this.options
-    const fields = [ENDPOINT_FIELD, endpointId, 'content-length', String(body.length)]
+    const headers = [ENDPOINT_HEADER, endpointId, 'content-length', String(body.length)]
     let status = 0
     let bodyBytes = 0
-    let isWhole = false
+    let isComplete = false
     const timeout = setTimeout(() => {
       connection.cancel(stream)
       this.fail('timeout')
     }, timeoutMs)
-    const head = { method: 'POST', authority, path: '/', fields }
+    const head = { method: 'POST', authority, path: '/', headers }
     const stream = connection.request(head, body.length > 0, {
       head: (response) => (status = response.status),
       data: ({ length }) => {
@@ -53,11 +53,11 @@ export class Http2BenchClient {
         timeout.refresh()
         stream.consumed(length)
       },
-      end: () => (isWhole = true),
+      end: () => (isComplete = true),
       drain: () => {},
       closed: () => {
         clearTimeout(timeout)
-        const kind = this.failureOf(status, isWhole, bodyBytes)
+        const kind = this.classifyFailure(status, isComplete, bodyBytes)
         if (kind !== undefined) return this.fail(kind)
         this.options.succeeded(performance.now() - startedMs)
         this.send()
@@ -68,10 +68,14 @@ export class Http2BenchClient {
     stream.end()
   }
 
-  private failureOf(status: number, isWhole: boolean, bodyBytes: number): string | undefined {
+  private classifyFailure(
+    status: number,
+    isComplete: boolean,
+    bodyBytes: number,
+  ): string | undefined {
     if (status === 0) return 'connection lost'
     if (status !== 200) return `status ${status}`
-    if (!isWhole) return 'cut off'
+    if (!isComplete) return 'cut off'
     return bodyBytes === this.options.body.length ? undefined : 'wrong length'
   }
 

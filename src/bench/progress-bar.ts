@@ -11,9 +11,10 @@ export interface ProgressTerminal {
 export function showProgress(
   terminal: ProgressTerminal,
   total: number,
-  done: () => number,
+  getDoneCount: () => number,
 ): () => void {
-  const draw = (): unknown => terminal.write(`${CLEAR_LINE}${progressLine(done(), total)}`)
+  const draw = (): unknown =>
+    terminal.write(`${CLEAR_LINE}${formatProgressLine(getDoneCount(), total)}`)
   const timer = setInterval(draw, INTERVAL_MS)
   draw()
   return () => {
@@ -23,9 +24,9 @@ export function showProgress(
 }
 
 /** Formats a progress line such as `[███████               ]  23%  23000/100000`. */
-export function progressLine(done: number, total: number): string {
-  const share = total === 0 ? 1 : Math.min(1, done / total)
-  const filled = Math.floor(share * WIDTH)
+export function formatProgressLine(done: number, total: number): string {
+  const fraction = total === 0 ? 1 : Math.min(1, done / total)
+  const filled = Math.floor(fraction * WIDTH)
   const bar = '█'.repeat(filled).padEnd(WIDTH)
-  return `[${bar}] ${String(Math.floor(share * 100)).padStart(3)}%  ${done}/${total}`
+  return `[${bar}] ${String(Math.floor(fraction * 100)).padStart(3)}%  ${done}/${total}`
 }

@@ -35,7 +35,7 @@ export const benchHttpConfig = section({
     min: 1,
     help:
       'Number of concurrent clients, each sending one request at a time. Unless `http2` is ' +
-        'set, each client has its own connection.',
+      'set, each client has its own connection.',
   }),
   endpoints: integer({
     default: 100,

@@ -330,7 +330,7 @@ piko.yaml:2:11: cluster: secret must be a single value
     2 |   secret: ***
       |           ^^^
   found: a list
-  allowed: at least 32 bytes, as of openssl rand -hex 32
+  allowed: at least 32 bytes, such as the output of openssl rand -hex 32
 
 ## server: a section for a value
 proxy:

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { secret, text, url } from '../config/schema/text-fields.ts'
 import { section } from '../config/schema/section.ts'
-import { maskedCommandLine } from './command.ts'
+import { maskCommandLine } from './command.ts'
 
 const help = 'Explained elsewhere.'
 const root = section({
@@ -17,5 +17,5 @@ test.each([
   ['--name a --token', undefined],
   ['--name hunter', undefined],
 ])('the arguments %j appear in the process title as %j', (line, shown) => {
-  expect(maskedCommandLine(['agent', 'http'], line.split(' '), [root])).toBe(shown)
+  expect(maskCommandLine(['agent', 'http'], line.split(' '), [root])).toBe(shown)
 })

@@ -2,7 +2,7 @@ import type { Environment } from '../config/read/expand-env.ts'
 import { formatDiagnostic } from '../config/diagnostics/format-diagnostics.ts'
 import type { ConfigSource } from '../config/reload/config-reload.ts'
 import { configFlags, loadArguments, loadCommand } from '../config/read/load-config.ts'
-import { leavesOf, section } from '../config/schema/section.ts'
+import { walkLeaves, section } from '../config/schema/section.ts'
 import type { ConfigOf, Section } from '../config/schema/section.ts'
 import { MASK, maskUrls } from '../std/mask-url.ts'
 import { checkArguments } from './usage.ts'
@@ -21,7 +21,7 @@ export interface CommandContext {
   /** The terminal width of standard output. Undefined if it is not a terminal. */
   readonly columns?: number | undefined
   /** Sets the process title, which tools such as ps show as the command line. */
-  rename?(title: string): void
+  setTitle?(title: string): void
 }
 
 /** A `piko` subcommand: its help text and how to run it. */
@@ -42,84 +42,84 @@ export interface Command {
 }
 
 /** The input to a command, after its flags and configuration files have been parsed. */
-export interface Invocation<Root extends Section, Own extends Section> {
+export interface Invocation<Root extends Section, Flags extends Section> {
   readonly config: ConfigOf<Root>
-  readonly own: ConfigOf<Own>
+  readonly flags: ConfigOf<Flags>
   readonly positionals: readonly string[]
   readonly context: CommandContext
   /** Reloads the configuration. Used by long-running programs. */
   readonly source: ConfigSource<Root>
 }
 
-interface CommandOptions<Root extends Section, Own extends Section> extends Omit<
+interface CommandOptions<Root extends Section, Flags extends Section> extends Omit<
   Command,
   'sections' | 'execute'
 > {
   /** Settings that can come from either configuration files or flags. */
   readonly root: Root
   /** Settings that can only come from flags. */
-  readonly own?: Own
-  readonly run: (invocation: Invocation<Root, Own>) => Promise<number>
+  readonly flags?: Flags
+  readonly run: (invocation: Invocation<Root, Flags>) => Promise<number>
 }
 
 export const NO_FLAGS = section({})
 
 /** The input to a command that has no configuration file. */
-interface PlainInvocation<Own extends Section> {
-  readonly own: ConfigOf<Own>
+interface PlainInvocation<Flags extends Section> {
+  readonly flags: ConfigOf<Flags>
   readonly positionals: readonly string[]
   readonly context: CommandContext
 }
 
-interface PlainCommandOptions<Own extends Section> extends Omit<Command, 'sections' | 'execute'> {
-  readonly own: Own
-  readonly run: (invocation: PlainInvocation<Own>) => Promise<number>
+interface PlainCommandOptions<Flags extends Section> extends Omit<Command, 'sections' | 'execute'> {
+  readonly flags: Flags
+  readonly run: (invocation: PlainInvocation<Flags>) => Promise<number>
 }
 
 /** Defines a command that takes flags but no configuration file, and so has no `--config.path`. */
-export function definePlainCommand<Own extends Section>(
-  options: PlainCommandOptions<Own>,
+export function definePlainCommand<Flags extends Section>(
+  options: PlainCommandOptions<Flags>,
 ): Command {
-  const { own, run, ...texts } = options
+  const { flags, run, ...helpInfo } = options
   return {
-    ...texts,
-    sections: [own],
+    ...helpInfo,
+    sections: [flags],
     async execute(argv, context) {
-      hideSecrets(texts.words, { argv, sections: [own], context })
-      const loaded = loadArguments(own, argv)
-      checkArguments(texts, loaded.positionals)
-      return run({ own: loaded.config, positionals: loaded.positionals, context })
+      hideSecrets(helpInfo.words, { argv, sections: [flags], context })
+      const loaded = loadArguments(flags, argv)
+      checkArguments(helpInfo, loaded.positionals)
+      return run({ flags: loaded.config, positionals: loaded.positionals, context })
     },
   }
 }
 
-export function defineCommand<Root extends Section, Own extends Section = typeof NO_FLAGS>(
-  options: CommandOptions<Root, Own>,
+export function defineCommand<Root extends Section, Flags extends Section = typeof NO_FLAGS>(
+  options: CommandOptions<Root, Flags>,
 ): Command {
-  const { root, own = NO_FLAGS as unknown as Own, run, ...texts } = options
-  const sections = [own, root, configFlags]
+  const { root, flags = NO_FLAGS as unknown as Flags, run, ...helpInfo } = options
+  const sections = [flags, root, configFlags]
   return {
-    ...texts,
+    ...helpInfo,
     sections,
     async execute(argv, context) {
-      hideSecrets(texts.words, { argv, sections, context })
+      hideSecrets(helpInfo.words, { argv, sections, context })
       const load = () =>
         loadCommand({
           root,
-          own,
+          flags,
           argv,
           env: context.env,
           onWarning: (warning) => context.warn(`${formatDiagnostic(warning)}\n`),
         })
       const { config, files, valueSources, ...rest } = load()
-      checkArguments(texts, rest.positionals)
+      checkArguments(helpInfo, rest.positionals)
       const source = { root, config, files, valueSources, load }
       return run({ ...rest, config, context, source })
     },
   }
 }
 
-interface GivenLine {
+interface CommandLine {
   readonly argv: readonly string[]
   readonly sections: readonly Section[]
   readonly context: CommandContext
@@ -131,24 +131,24 @@ interface GivenLine {
  */
 export function hideSecrets(
   words: readonly string[],
-  { argv, sections, context }: GivenLine,
+  { argv, sections, context }: CommandLine,
 ): void {
-  const title = maskedCommandLine(words, argv, sections)
-  if (title !== undefined) context.rename?.(title)
+  const title = maskCommandLine(words, argv, sections)
+  if (title !== undefined) context.setTitle?.(title)
 }
 
 /**
  * Returns the command line with the values of secret flags and the secret parts of URLs masked, or
  * undefined if it contains no secrets.
  */
-export function maskedCommandLine(
+export function maskCommandLine(
   words: readonly string[],
   argv: readonly string[],
   sections: readonly Section[],
 ): string | undefined {
-  const secrets = new Set(
+  const secretFlags = new Set(
     sections.flatMap((root) =>
-      [...leavesOf(root)].flatMap(({ flag, setting }) => {
+      [...walkLeaves(root)].flatMap(({ flag, setting }) => {
         const field = setting.node === 'list' ? setting.of : setting
         return flag !== undefined && field.node === 'field' && field.secret === true
           ? [`--${flag}`]
@@ -158,8 +158,8 @@ export function maskedCommandLine(
   )
   const masked = argv.map((argument, index) => {
     const [name = ''] = argument.split('=', 1)
-    if (argument.includes('=') && secrets.has(name)) return `${name}=${MASK}`
-    return secrets.has(argv[index - 1] ?? '') ? MASK : maskUrls(argument)
+    if (argument.includes('=') && secretFlags.has(name)) return `${name}=${MASK}`
+    return secretFlags.has(argv[index - 1] ?? '') ? MASK : maskUrls(argument)
   })
   if (masked.every((argument, index) => argument === argv[index])) return undefined
   return ['piko', ...words, ...masked].join(' ')

@@ -4,13 +4,13 @@ import { beginsWith } from './find-command.ts'
 /**
  * A lazily loaded module of commands, with the prefixes that its commands and aliases start with.
  */
-type CommandFile = readonly [
+type CommandModule = readonly [
   beginnings: readonly string[],
   load: () => Promise<{ readonly COMMANDS: readonly Command[] }>,
 ]
 
 /** The command modules, in the order that help lists them. */
-const FILES: readonly CommandFile[] = [
+const COMMAND_MODULES: readonly CommandModule[] = [
   [['init'], () => import('./commands/init-command.ts')],
   [['server'], () => import('./commands/server-command.ts')],
   [['agent', 'enroll'], () => import('./commands/agent-commands.ts')],
@@ -36,23 +36,24 @@ const FILES: readonly CommandFile[] = [
   [['bench'], () => import('./commands/bench-command.ts')],
   [
     ['completion'],
-    async () => (await import('./commands/completion-command.ts')).completing(allCommands),
+    async () =>
+      (await import('./commands/completion-command.ts')).createCompletionModule(allCommands),
   ],
   [['version'], () => import('./commands/version-command.ts')],
 ]
 
 /** Loads every command, for the help overview, suggestions and shell completion. */
 export async function allCommands(): Promise<readonly Command[]> {
-  return commandsOf(FILES)
+  return loadCommands(COMMAND_MODULES)
 }
 
 /** Loads only the commands that could match these leading words. */
-export async function commandsFor(words: readonly string[]): Promise<readonly Command[]> {
-  const isCalled = (beginning: string): boolean => beginsWith(words, beginning.split(' '))
-  return commandsOf(FILES.filter(([beginnings]) => beginnings.some(isCalled)))
+export async function loadMatchingCommands(words: readonly string[]): Promise<readonly Command[]> {
+  const matchesPrefix = (prefix: string): boolean => beginsWith(words, prefix.split(' '))
+  return loadCommands(COMMAND_MODULES.filter(([prefixes]) => prefixes.some(matchesPrefix)))
 }
 
-async function commandsOf(files: readonly CommandFile[]): Promise<readonly Command[]> {
-  const loaded = await Promise.all(files.map(async ([, load]) => load()))
+async function loadCommands(modules: readonly CommandModule[]): Promise<readonly Command[]> {
+  const loaded = await Promise.all(modules.map(async ([, load]) => load()))
   return loaded.flatMap(({ COMMANDS }) => COMMANDS)
 }

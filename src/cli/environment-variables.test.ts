@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { agentHttpConfig } from '../agent/settings.ts'
 import type { Environment } from '../config/read/expand-env.ts'
 import { loadConfig } from '../config/read/load-config.ts'
-import { leavesOf } from '../config/schema/section.ts'
+import { walkLeaves } from '../config/schema/section.ts'
 import { forwardTcpConfig } from '../forward/settings.ts'
 import { allCommands } from './commands.ts'
 import { doctorConfig, serverDoctorConfig } from './commands/doctor-commands.ts'
@@ -58,7 +58,7 @@ test('admin commands read the admin variables, but not the agent token', () => {
 
 test('PIKO_ADMIN_TOKEN is read by all commands that call the admin port, and by no others', async () => {
   for (const { words, sections } of await allCommands()) {
-    const leaves = sections.flatMap((root) => Array.from(leavesOf(root)))
+    const leaves = sections.flatMap((root) => Array.from(walkLeaves(root)))
     const asksAdmin = leaves.some(({ flag }) => flag === 'server.url') && words[0] !== 'health'
     const takes = leaves.some(({ setting }) => setting.options.variable === 'PIKO_ADMIN_TOKEN')
     expect([words, takes]).toEqual([words, asksAdmin])

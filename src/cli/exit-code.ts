@@ -10,7 +10,7 @@ export const ExitCode = {
   usage: 2,
 } as const
 
-export function exitCodeOf(error: unknown): number {
+export function toExitCode(error: unknown): number {
   if (error instanceof ConfigError || error instanceof UsageError) return ExitCode.usage
   return ExitCode.failure
 }

@@ -52,8 +52,8 @@ test.each([
   ['status nonsense', 1],
   ['server status nonsense', 2],
   ['status cluster nonsense', 2],
-])('%s is unknown, and the number of matched words is reported', (line, known) => {
-  expect(find(line)).toEqual({ kind: 'unknown', known })
+])('%s is unknown, and the number of matched words is reported', (line, matchedCount) => {
+  expect(find(line)).toEqual({ kind: 'unknown', matchedCount })
 })
 
 test('a word that continues no command name is treated as an argument', () => {

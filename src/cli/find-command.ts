@@ -1,7 +1,7 @@
 import type { Command } from './command.ts'
 
 /** The result of matching the leading words of a command line. */
-export type Called =
+export type CommandMatch =
   | { readonly kind: 'command'; readonly command: Command; readonly wordCount: number }
   /**
    * The words are a prefix of several commands, as in `piko agent` or `piko server status`.
@@ -10,7 +10,7 @@ export type Called =
    */
   | { readonly kind: 'group'; readonly command: Command | undefined; readonly wordCount: number }
   /** The first `matchedCount` words are a command prefix, but the next word matches no command. */
-  | { readonly kind: 'unknown'; readonly known: number }
+  | { readonly kind: 'unknown'; readonly matchedCount: number }
 
 /**
  * Finds the command whose name or alias is the longest prefix of `words`.
@@ -20,45 +20,49 @@ export type Called =
  *     piko server status cluste       unknown, even though `server` alone is a command
  *     piko agent my-endpoint 3000     a command with arguments
  */
-export function findCommand(commands: readonly Command[], words: readonly string[]): Called {
-  const spelled = commands.flatMap((command) =>
-    spellingsOf(command).map((spelling) => ({ command, spelling })),
+export function findCommand(commands: readonly Command[], words: readonly string[]): CommandMatch {
+  const candidates = commands.flatMap((command) =>
+    getCommandPaths(command).map((path) => ({ command, spelling: path })),
   )
-  const known = Math.max(0, ...spelled.map(({ spelling }) => commonLength(spelling, words)))
-  const isExact = commands.some((command) => isSame(command.words, words))
-  if (!isExact && spelled.some(({ spelling }) => stopsShort(words, spelling))) {
-    const aliased = spelled.find(({ spelling }) => isSame(spelling, words))
+  const matchedCount = Math.max(
+    0,
+    ...candidates.map(({ spelling: path }) => commonPrefixLength(path, words)),
+  )
+  const isExact = commands.some((command) => areWordsEqual(command.words, words))
+  if (!isExact && candidates.some(({ spelling: path }) => isProperPrefix(words, path))) {
+    const aliased = candidates.find(({ spelling: path }) => areWordsEqual(path, words))
     return { kind: 'group', command: aliased?.command, wordCount: words.length }
   }
-  const [longest] = spelled
-    .filter(({ spelling }) => beginsWith(words, spelling))
+  const [longest] = candidates
+    .filter(({ spelling: path }) => beginsWith(words, path))
     .sort((a, b) => b.spelling.length - a.spelling.length)
-  if (longest === undefined || longest.spelling.length < known) return { kind: 'unknown', known }
+  if (longest === undefined || longest.spelling.length < matchedCount)
+    return { kind: 'unknown', matchedCount }
   return { kind: 'command', command: longest.command, wordCount: longest.spelling.length }
 }
 
-function stopsShort(words: readonly string[], spelling: readonly string[]): boolean {
-  return words.length < spelling.length && beginsWith(spelling, words)
+function isProperPrefix(words: readonly string[], path: readonly string[]): boolean {
+  return words.length < path.length && beginsWith(path, words)
 }
 
 /** The words that invoke a command, e.g. `['status', 'cluster', 'nodes']`. */
-type Spelling = readonly string[]
+type CommandPath = readonly string[]
 
 /** Returns a command's primary name, which help shows, followed by its aliases. */
-export function spellingsOf({ words, aliases = [] }: Command): readonly Spelling[] {
+export function getCommandPaths({ words, aliases = [] }: Command): readonly CommandPath[] {
   return [words, ...aliases]
 }
 
 export function beginsWith(words: readonly string[], prefix: readonly string[]): boolean {
-  return prefix.length <= words.length && commonLength(words, prefix) === prefix.length
+  return prefix.length <= words.length && commonPrefixLength(words, prefix) === prefix.length
 }
 
 /** Returns the length of the common prefix of two word lists. */
-function commonLength(a: readonly string[], b: readonly string[]): number {
+function commonPrefixLength(a: readonly string[], b: readonly string[]): number {
   const end = a.findIndex((word, i) => word !== b[i])
   return end === -1 ? a.length : end
 }
 
-export function isSame(a: readonly string[], b: readonly string[]): boolean {
+export function areWordsEqual(a: readonly string[], b: readonly string[]): boolean {
   return a.length === b.length && beginsWith(a, b)
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { wantedHeapMib } from './heap-limit.ts'
+import { targetHeapMib } from './heap-limit.ts'
 
 const MIB = 1_048_576
 
@@ -13,7 +13,7 @@ test.each([
   ['the same with underscores', 128, 259, '-r x --max_old_space_size=100', undefined],
 ])('heap limit: in a container with %s', (_name, constrained, heapLimit, flags, wanted) => {
   expect(
-    wantedHeapMib({
+    targetHeapMib({
       constrainedBytes: constrained * MIB,
       heapLimitBytes: heapLimit * MIB,
       flags,

@@ -4,9 +4,9 @@ import { getHeapStatistics } from 'node:v8'
 const MIB = 1_048_576
 
 /** Matches the Node flags that set the heap limit explicitly. */
-const CHOSEN = /--(max[-_]old[-_]space[-_]size|max[-_]heap[-_]size)/
+const HEAP_LIMIT_FLAGS = /--(max[-_]old[-_]space[-_]size|max[-_]heap[-_]size)/
 
-export interface MemoryFacts {
+export interface MemoryLimits {
   /** The cgroup (v1 or v2) memory limit, or 0 if there is none. */
   readonly constrainedBytes: number
   /** The current V8 heap limit. */
@@ -21,11 +21,11 @@ export interface MemoryFacts {
  * never less than 256 MiB, so in a smaller container the process would be OOM-killed before it
  * collects garbage.
  */
-export function wantedHeapMib(facts: MemoryFacts): number | undefined {
-  const { constrainedBytes, heapLimitBytes, flags } = facts
-  if (constrainedBytes === 0 || CHOSEN.test(flags)) return undefined
-  const wanted = Math.floor(constrainedBytes / 2 / MIB)
-  return wanted * MIB < 0.9 * heapLimitBytes ? Math.max(wanted, 16) : undefined
+export function targetHeapMib(limits: MemoryLimits): number | undefined {
+  const { constrainedBytes, heapLimitBytes, flags } = limits
+  if (constrainedBytes === 0 || HEAP_LIMIT_FLAGS.test(flags)) return undefined
+  const targetMib = Math.floor(constrainedBytes / 2 / MIB)
+  return targetMib * MIB < 0.9 * heapLimitBytes ? Math.max(targetMib, 16) : undefined
 }
 
 /**
@@ -36,10 +36,10 @@ export function workerHeapMib({
   constrainedBytes,
   heapLimitBytes,
   count,
-}: Omit<MemoryFacts, 'flags'> & { readonly count: number }): number | undefined {
-  const share = constrainedBytes / 2 / count
-  if (constrainedBytes === 0 || share >= heapLimitBytes) return undefined
-  return Math.max(Math.floor(share / MIB), 16)
+}: Omit<MemoryLimits, 'flags'> & { readonly count: number }): number | undefined {
+  const bytesPerWorker = constrainedBytes / 2 / count
+  if (constrainedBytes === 0 || bytesPerWorker >= heapLimitBytes) return undefined
+  return Math.max(Math.floor(bytesPerWorker / MIB), 16)
 }
 
 /** Replaces the current process image. Available since Node 22.15. */
@@ -55,13 +55,13 @@ export function fitHeapToContainer(): void {
   const { NODE_OPTIONS = '' } = env
   // Re-executing would lose the IPC channel to the parent process.
   if (execve === undefined || process.connected) return
-  const wanted = wantedHeapMib({
+  const targetMib = targetHeapMib({
     constrainedBytes: process.constrainedMemory(),
     heapLimitBytes: getHeapStatistics().heap_size_limit,
     flags: `${NODE_OPTIONS} ${execArgv.join(' ')}`,
   })
-  if (wanted === undefined) return
+  if (targetMib === undefined) return
   const args = isSea() ? argv.slice(2) : [...execArgv, ...argv.slice(1)]
-  const options = `${NODE_OPTIONS} --max-old-space-size=${wanted}`.trim()
+  const options = `${NODE_OPTIONS} --max-old-space-size=${targetMib}`.trim()
   execve(execPath, [execPath, ...args], { ...env, NODE_OPTIONS: options })
 }

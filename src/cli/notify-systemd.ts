@@ -9,13 +9,13 @@ import { describeError } from '../std/errors.ts'
  */
 export const READY_STATUS = 'ready'
 
-const LOOK_MS = 500
-const SEND_MS = 10_000
+const POLL_INTERVAL_MS = 500
+const SEND_TIMEOUT_MS = 10_000
 /**
  * How many times each status is sent. Before version 246, systemd drops a message if its sender
  * exits before the message is read.
  */
-const SENDS = 5
+const SEND_COUNT = 5
 
 /**
  * Notifies systemd that the program has started, and then keeps its readiness status up to date. An
@@ -23,15 +23,15 @@ const SENDS = 5
  * approval. Uses systemd-notify(1) because Node has no Unix datagram sockets. Never rejects.
  */
 export async function notifySystemd(isReady: () => boolean, logger: Logger): Promise<void> {
-  let told: string | undefined
+  let lastStatus: string | undefined
   try {
-    for (let sends = 0; ; await wait(LOOK_MS, undefined, { ref: false })) {
+    for (let sends = 0; ; await wait(POLL_INTERVAL_MS, undefined, { ref: false })) {
       const status = isReady() ? READY_STATUS : 'not connected'
-      sends = status === told ? sends + 1 : 0
-      told = status
-      if (sends >= SENDS) continue
+      sends = status === lastStatus ? sends + 1 : 0
+      lastStatus = status
+      if (sends >= SEND_COUNT) continue
       const args = ['--ready', `--status=${status}`]
-      await promisify(execFile)('systemd-notify', args, { timeout: SEND_MS })
+      await promisify(execFile)('systemd-notify', args, { timeout: SEND_TIMEOUT_MS })
     }
   } catch (error) {
     logger.warn('cannot report to systemd', { reason: describeError(error) })

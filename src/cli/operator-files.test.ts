@@ -9,7 +9,7 @@ import { agentConfig } from '../agent/settings.ts'
 import { loadConfig } from '../config/read/load-config.ts'
 import { changedSettings } from '../config/reload/changed-settings.ts'
 import { serverConfig } from '../server/settings.ts'
-import { receivedSettings, sendableSettings } from '../workers/sent-settings.ts'
+import { deserializeSettings, serializeSettings } from '../workers/serialize-settings.ts'
 import { run } from './run.ts'
 
 /** Real-world files and variables: each is either read as intended or clearly rejected. */
@@ -135,7 +135,7 @@ test.each([
   const { connect: direct } = loadConfig(agentConfig, { file: config, env: { PIKO_TOKEN: text } })
   const argv = ['--connect.token-file', file('token', text)]
   const { connect: filed } = loadConfig(agentConfig, { file: config, argv })
-  const tokens = [direct, filed, receivedSettings(sendableSettings(filed))]
+  const tokens = [direct, filed, deserializeSettings(serializeSettings(filed))]
   expect(tokens.map(({ token }) => token.reveal())).toEqual(['a.b.c', 'a.b.c', 'a.b.c'])
 })
 
@@ -151,13 +151,16 @@ test.each([
   ['proxy.auth.hmac-secret-key', [LONG, `${LONG}2`], []],
   ['proxy.auth.ecdsa-public-key', [publicPem(), publicPem()], []],
   ['state-url', ['postgres://db/a', 'postgres://db/b'], []],
-])('changing the file for %s counts as a configuration change, unless the node watches it', (flag, contents, changed) => {
-  const [before, after] = contents.map((content) =>
-    loadConfig(serverConfig, { argv: [`--${flag}-file`, file('changing', content)] }),
-  )
-  const found = changedSettings(serverConfig, before, after)
-  expect(found.map(({ path }) => path.join('.'))).toEqual(changed)
-})
+])(
+  'changing the file for %s counts as a configuration change, unless the node watches it',
+  (flag, contents, changed) => {
+    const [before, after] = contents.map((content) =>
+      loadConfig(serverConfig, { argv: [`--${flag}-file`, file('changing', content)] }),
+    )
+    const found = changedSettings(serverConfig, before, after)
+    expect(found.map(({ path }) => path.join('.'))).toEqual(changed)
+  },
+)
 
 test('changing the password in a URL counts as a configuration change', () => {
   const [before, after] = ['a', 'b'].map((password) => {
@@ -192,10 +195,13 @@ test.each([
   [listener('tls: { root_cas: /no/a }'), 'listener: a: tls: root cas /no/a does not exist'],
   [listener('request_headers: { set_from_file: { A: /no/a } }'), '/no/a cannot be read'],
   [connect(`tls: { cert: ${pair.cert}, key: ${pair.cert} }`), 'is no PEM private key'],
-])('config check opens the files referenced by %j, unless --skip-files is set', async (yaml, said) => {
-  await expectRefusal(yaml, said)
-  expect(await check(yaml, '--skip-files')).toMatchObject({ code: 0, stderr: '' })
-})
+])(
+  'config check opens the files referenced by %j, unless --skip-files is set',
+  async (yaml, said) => {
+    await expectRefusal(yaml, said)
+    expect(await check(yaml, '--skip-files')).toMatchObject({ code: 0, stderr: '' })
+  },
+)
 
 test('config check reads from a pipe and detects the program', async () => {
   const pipe = join(folder, 'pipe')
@@ -242,13 +248,16 @@ const SAVED: readonly (readonly [string, (yaml: string) => string | Buffer])[] =
   ['blanks at the ends of lines', (yaml) => yaml.replaceAll('\n', ' \t\n')],
 ]
 
-test.each(SAVED)('server and agent files with %s parse to the same configuration', async (_name, saved) => {
-  for (const yaml of [`# Zürich\n${hmac('$SET')}  timeout: 5s\n`, connect('name: "Zürich"')]) {
-    const clean = await check(yaml)
-    expect(clean.code).toBe(0)
-    expect(await check(saved(yaml))).toEqual(clean)
-  }
-})
+test.each(SAVED)(
+  'server and agent files with %s parse to the same configuration',
+  async (_name, saved) => {
+    for (const yaml of [`# Zürich\n${hmac('$SET')}  timeout: 5s\n`, connect('name: "Zürich"')]) {
+      const clean = await check(yaml)
+      expect(clean.code).toBe(0)
+      expect(await check(saved(yaml))).toEqual(clean)
+    }
+  },
+)
 
 test('a YAML alias resolves to the most recent anchor of that name, including inside a merge', () => {
   const yaml = `listeners:

@@ -3,7 +3,7 @@ import type { ConfigDiagnostic } from '../config/diagnostics/diagnostic.ts'
 import { ConfigReload } from '../config/reload/config-reload.ts'
 import type { ConfigSource, ReloadOutcome } from '../config/reload/config-reload.ts'
 import type { ConfigOf, Section } from '../config/schema/section.ts'
-import type { ValueSources } from '../config/schema/settled-values.ts'
+import type { ValueSources } from '../config/schema/setting-values.ts'
 import type { LogConfig } from '../log/settings.ts'
 import { openLog } from '../log/json-logger.ts'
 import type { ProgramLog } from '../log/json-logger.ts'
@@ -49,8 +49,8 @@ export interface ProgramOptions<Root extends Section, Config> {
    * Called when a reload is rejected. May return a configuration to apply in place of the active
    * one.
    */
-  readonly ifRefused?: (
-    inForce: Config,
+  readonly onReloadRejected?: (
+    activeConfig: Config,
     problems: readonly ConfigDiagnostic[],
   ) => Config | undefined
   /**
@@ -70,25 +70,29 @@ interface ProgramConfig {
 export async function runProgram<Root extends Section, Config extends ProgramConfig>(
   options: ProgramOptions<Root, Config>,
 ): Promise<number> {
-  const signals = { stopping: stopSignal(), onHangUp: heldHangUps() }
+  const signals = { stopping: stopSignal(), onHangUp: bufferHangUps() }
   // Signals received during module loading are delivered in the next full event-loop iteration.
   // Wait for them here, because re-executing to change the heap limit would lose them.
-  const early = await Promise.race([signals.stopping, nextTurn().then(async () => nextTurn())])
-  if (early === undefined) fitHeapToContainer()
+  const earlySignal = await Promise.race([
+    signals.stopping,
+    nextTurn().then(async () => nextTurn()),
+  ])
+  if (earlySignal === undefined) fitHeapToContainer()
   const config = options.read(options.config)
   const log = openLog(config.log)
   let lock: StateDirLock | undefined
   try {
-    const locked = early ?? (await Promise.race([signals.stopping, lockOf(config, log.logger)]))
-    if (typeof locked === 'string') return endEarly(locked, log.logger)
-    lock = locked
+    const lockOrSignal =
+      earlySignal ?? (await Promise.race([signals.stopping, lockStateDir(config, log.logger)]))
+    if (typeof lockOrSignal === 'string') return exitDuringStartup(lockOrSignal, log.logger)
+    lock = lockOrSignal
     const program = await options.create(config, log.logger)
-    const served = serve(program, log, options, { ...signals, lock })
+    const serving = serve(program, log, options, { ...signals, lock })
     // Skip graceful shutdown if the lock is lost, since it would write to a directory that now
     // belongs to another process.
-    const end = await Promise.race([served, ...(lock ? [lock.lost] : [])])
-    if (end instanceof Error) throw end
-    return end
+    const outcome = await Promise.race([serving, ...(lock ? [lock.lost] : [])])
+    if (outcome instanceof Error) throw outcome
+    return outcome
   } finally {
     await log.close()
     lock?.release()
@@ -99,12 +103,12 @@ export async function runProgram<Root extends Section, Config extends ProgramCon
  * Stops SIGHUP from terminating the process. Returns a function that registers a listener and
  * replays any SIGHUP received before then.
  */
-function heldHangUps(): (listener: () => void) => void {
-  let hasCome = false
-  process.on('SIGHUP', () => (hasCome = true))
+function bufferHangUps(): (listener: () => void) => void {
+  let wasReceived = false
+  process.on('SIGHUP', () => (wasReceived = true))
   return (listener) => {
     process.on('SIGHUP', listener)
-    if (hasCome) listener()
+    if (wasReceived) listener()
   }
 }
 
@@ -112,7 +116,7 @@ function heldHangUps(): (listener: () => void) => void {
  * Handles a signal during startup. No requests are in flight yet, so exit immediately rather than
  * wait for a possibly slow cluster join.
  */
-function endEarly(signal: StopSignal, logger: Logger): number {
+function exitDuringStartup(signal: StopSignal, logger: Logger): number {
   logger.info('received signal during the start', { signal })
   return ExitCode.ok
 }
@@ -120,18 +124,21 @@ function endEarly(signal: StopSignal, logger: Logger): number {
 /**
  * Locks the state directory, if there is one. Workers need no lock because they never write to it.
  */
-async function lockOf(config: ProgramConfig, logger: Logger): Promise<StateDirLock | undefined> {
-  const { stateDir: folder = '' } = config
-  if (folder === '') return undefined
+async function lockStateDir(
+  config: ProgramConfig,
+  logger: Logger,
+): Promise<StateDirLock | undefined> {
+  const { stateDir: directory = '' } = config
+  if (directory === '') return undefined
   const { StateDirLock } = await import('./state-dir-lock.ts')
   const program = 'listeners' in config ? 'agent' : 'server'
-  const lock = new StateDirLock({ folder, program, logger })
+  const lock = new StateDirLock({ directory, program, logger })
   await lock.acquire()
   return lock
 }
 
 /** Signal handlers and the lock, which are set up before the program is created. */
-interface Held {
+interface StartupState {
   readonly stopping: Promise<StopSignal>
   readonly onHangUp: (listener: () => void) => void
   readonly lock: StateDirLock | undefined
@@ -141,28 +148,29 @@ async function serve<Root extends Section, Config extends { readonly log: LogCon
   program: Program<Config>,
   log: ProgramLog,
   options: ProgramOptions<Root, Config>,
-  { stopping, onHangUp, lock }: Held,
+  { stopping, onHangUp, lock }: StartupState,
 ): Promise<number> {
-  const reloading = watchConfig(program, log, options)
+  const reloader = watchConfig(program, log, options)
   const started = program.start()
-  const early = await Promise.race([stopping, started.then(() => undefined)])
-  if (early !== undefined) return endEarly(early, log.logger)
-  onHangUp(() => void reloading.reload({ signal: 'SIGHUP' }))
+  const earlySignal = await Promise.race([stopping, started.then(() => undefined)])
+  if (earlySignal !== undefined) return exitDuringStartup(earlySignal, log.logger)
+  onHangUp(() => void reloader.reload({ signal: 'SIGHUP' }))
   if (options.context.env['NOTIFY_SOCKET'] !== undefined) {
     const { notifySystemd } = await import('./notify-systemd.ts')
     void notifySystemd(() => program.isReady ?? true, log.logger)
   }
   void showSummary(program, options.context)
-  const end = await Promise.race([stopping, ...(program.failed ? [program.failed] : [])])
-  reloading.close()
-  lock?.stopping()
-  if (end instanceof Error) log.logger.error('cannot continue', { reason: describeError(end) })
-  else log.logger.info('received signal', { signal: end, ...HINTS[end] })
+  const outcome = await Promise.race([stopping, ...(program.failed ? [program.failed] : [])])
+  reloader.close()
+  lock?.markStopping()
+  if (outcome instanceof Error)
+    log.logger.error('cannot continue', { reason: describeError(outcome) })
+  else log.logger.info('received signal', { signal: outcome, ...SIGNAL_HINTS[outcome] })
   await program.shutdown()
-  return end instanceof Error ? ExitCode.failure : ExitCode.ok
+  return outcome instanceof Error ? ExitCode.failure : ExitCode.ok
 }
 
-const HINTS: Partial<Record<string, object>> = {
+const SIGNAL_HINTS: Partial<Record<string, object>> = {
   SIGINT: { hint: 'press Ctrl-C again to stop immediately' },
 }
 
@@ -184,26 +192,26 @@ async function showSummary<Config>(
 function watchConfig<Root extends Section, Config extends { readonly log: LogConfig }>(
   program: Program<Config>,
   log: ProgramLog,
-  { source, read, ifRefused }: ProgramOptions<Root, Config>,
+  { source, read, onReloadRejected }: ProgramOptions<Root, Config>,
 ): ConfigReload<Root> {
-  let inForce = read(source.config)
+  let activeConfig = read(source.config)
   const target = {
     async reload(changed: ConfigOf<Root>, valueSources: ValueSources) {
       const config = read(changed)
       await program.reload(config, valueSources)
-      inForce = config
+      activeConfig = config
       log.configure(config.log)
     },
     refused(problems: readonly ConfigDiagnostic[]) {
-      const config = ifRefused?.(inForce, problems)
+      const config = onReloadRejected?.(activeConfig, problems)
       if (config !== undefined) void program.reload(config, source.valueSources)
     },
   }
-  const reloading = new ConfigReload(source, target, {
+  const reloader = new ConfigReload(source, target, {
     logger: log.logger.child('config'),
     report: (outcome) => program.reloaded?.(outcome),
     hasWorkers: program.hasWorkers,
   })
-  program.metrics?.withReload(reloading)
-  return reloading
+  program.metrics?.withReload(reloader)
+  return reloader
 }

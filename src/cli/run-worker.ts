@@ -48,7 +48,7 @@ export async function runWorker(): Promise<number> {
   })
   await Promise.race([
     worker.ended.then(async () => worker.close()),
-    orphaned.then(() => worker.abandoned()),
+    orphaned.then(() => worker.removeSocketDir()),
   ])
   return ExitCode.ok
 }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { wantsColor } from '../log/terminal.ts'
-import { coloredProblems } from './run.ts'
+import { colorizeDiagnostics } from './run.ts'
 
 const terminal = { isTTY: true }
 
@@ -20,7 +20,7 @@ test.each([
 
 test('colorizeDiagnostics colors the error location and the suggestion', () => {
   const text = 'a.yaml:1:1: unknown key "x"\n    1 | x: …\n      | ^\n  did you mean y?'
-  expect(coloredProblems(text)).toBe(
+  expect(colorizeDiagnostics(text)).toBe(
     '\u001b[1ma.yaml:1:1: unknown key "x"\u001b[22m\n    1 | x: …\n' +
       '      | \u001b[31m^\u001b[39m\n\u001b[32m  did you mean y?\u001b[39m',
   )

@@ -3,9 +3,9 @@ import { nearest } from '../config/diagnostics/nearest.ts'
 import { ConfigError } from '../config/diagnostics/diagnostic.ts'
 import { describeError } from '../std/errors.ts'
 import type { Command, CommandContext } from './command.ts'
-import { allCommands, commandsFor } from './commands.ts'
-import { ExitCode, exitCodeOf } from './exit-code.ts'
-import { findCommand, spellingsOf } from './find-command.ts'
+import { allCommands, loadMatchingCommands } from './commands.ts'
+import { ExitCode, toExitCode } from './exit-code.ts'
+import { findCommand, getCommandPaths } from './find-command.ts'
 import { UsageError } from './usage.ts'
 import { COLUMNS } from '../config/describe/wrap.ts'
 import { escapeControls } from '../std/terminal-text.ts'
@@ -16,28 +16,29 @@ export async function run(argv: readonly string[], context: CommandContext): Pro
     if (process.env['PIKO_WORKER'] === undefined) return await dispatch(argv, context)
     return await (await import('./run-worker.ts')).runWorker()
   } catch (error) {
-    if (error instanceof ConfigError) context.warn(`${problemText(error, context)}\n`)
+    if (error instanceof ConfigError) context.warn(`${formatConfigError(error, context)}\n`)
     else context.warn(`piko: ${escapeControls(describeError(error))}\n`)
-    return exitCodeOf(error)
+    return toExitCode(error)
   }
 }
 
-async function dispatch(given: readonly string[], context: CommandContext): Promise<number> {
-  const argv = withoutShorthand(given)
+async function dispatch(rawArgv: readonly string[], context: CommandContext): Promise<number> {
+  const argv = expandShorthand(rawArgv)
   const words = leadingWords(argv)
-  let called = findCommand(await commandsFor(words), words)
+  let match = findCommand(await loadMatchingCommands(words), words)
   // Telling a group such as `piko` from a typo requires loading all commands.
-  if (called.kind === 'unknown') called = findCommand(await allCommands(), words)
-  if (called.kind === 'unknown') throw unknownCommand(await allCommands(), words, called.known)
-  const { command, wordCount } = called
+  if (match.kind === 'unknown') match = findCommand(await allCommands(), words)
+  if (match.kind === 'unknown') throw unknownCommand(await allCommands(), words, match.matchedCount)
+  const { command, wordCount } = match
   const rest = argv.slice(wordCount)
-  const isCall = called.kind === 'command' || (rest.length > 0 && !asksForHelp(rest))
+  const isInvocation = match.kind === 'command' || (rest.length > 0 && !hasHelpFlag(rest))
   const wantsAll = rest.includes('--help-all')
-  if (command === undefined || !(isCall || wantsAll)) return explainGroup(argv, words, context)
-  if (!asksForHelp(rest)) return command.execute(rest, escaping(context))
+  if (command === undefined || !(isInvocation || wantsAll))
+    return printGroupHelp(argv, words, context)
+  if (!hasHelpFlag(rest)) return command.execute(rest, withEscapedOutput(context))
   const { commandHelp, fullHelp } = await import('./help.ts')
   const help = wantsAll ? fullHelp : commandHelp
-  context.print(helpText(help(command, columnsOf(context)), context))
+  context.print(styleHelp(help(command, getHelpWidth(context)), context))
   return ExitCode.ok
 }
 
@@ -45,7 +46,7 @@ async function dispatch(given: readonly string[], context: CommandContext): Prom
  * Escapes control characters in all output. Commands print untrusted data from nodes, agents,
  * tokens and files, which must not be able to inject terminal escape sequences.
  */
-function escaping(context: CommandContext): CommandContext {
+function withEscapedOutput(context: CommandContext): CommandContext {
   return {
     ...context,
     print: (text) => context.print(escapeControls(text)),
@@ -57,38 +58,40 @@ function escaping(context: CommandContext): CommandContext {
  * Rewrites `piko help agent http` to `piko agent http --help`, and `piko --version` to
  * `piko version`.
  */
-function withoutShorthand(argv: readonly string[]): readonly string[] {
+function expandShorthand(argv: readonly string[]): readonly string[] {
   const [first = '', ...rest] = argv
   if (first === 'help') return [...rest, '--help']
   return first === '--version' || first === '-v' ? ['version', ...rest] : argv
 }
 
 /** Clamps the help width to a readable range. */
-function columnsOf({ columns = COLUMNS }: CommandContext): number {
+function getHelpWidth({ columns = COLUMNS }: CommandContext): number {
   return Math.max(COLUMNS_MIN, Math.min(columns, COLUMNS))
 }
 
 const COLUMNS_MIN = 60
 
 /** Prints the help for a command group: `piko`, `piko --help`, `piko agent`. */
-async function explainGroup(
+async function printGroupHelp(
   argv: readonly string[],
   words: readonly string[],
   context: CommandContext,
 ): Promise<number> {
-  if (argv.length > words.length && !asksForHelp(argv)) throw flagWithoutCommand(argv, words)
-  const { overview } = await import('./help.ts')
-  context.print(helpText(overview(await allCommands(), words, columnsOf(context)), context))
+  if (argv.length > words.length && !hasHelpFlag(argv)) throw flagWithoutCommand(argv, words)
+  const { formatOverview } = await import('./help.ts')
+  context.print(
+    styleHelp(formatOverview(await allCommands(), words, getHelpWidth(context)), context),
+  )
   return ExitCode.ok
 }
 
-function helpText(text: string, { colors }: CommandContext): string {
-  return colors?.print === true ? coloredHelp(text) : text
+function styleHelp(text: string, { colors }: CommandContext): string {
+  return colors?.print === true ? colorizeHelp(text) : text
 }
 
-function problemText(error: ConfigError, { colors }: CommandContext): string {
+function formatConfigError(error: ConfigError, { colors }: CommandContext): string {
   const text = escapeControls(formatDiagnostics(error))
-  return colors?.warn === true ? coloredProblems(text) : text
+  return colors?.warn === true ? colorizeDiagnostics(text) : text
 }
 
 function leadingWords(argv: readonly string[]): readonly string[] {
@@ -96,7 +99,7 @@ function leadingWords(argv: readonly string[]): readonly string[] {
   return end === -1 ? argv : argv.slice(0, end)
 }
 
-function asksForHelp(argv: readonly string[]): boolean {
+function hasHelpFlag(argv: readonly string[]): boolean {
   return argv.some((argument) => /^(--help(-all)?|-h)$/.test(argument))
 }
 
@@ -108,58 +111,58 @@ function flagWithoutCommand(argv: readonly string[], words: readonly string[]): 
 function unknownCommand(
   commands: readonly Command[],
   words: readonly string[],
-  known: number,
+  matchedCount: number,
 ): UsageError {
   // Skip one-word aliases such as `agent`, which resemble too many typos.
   const names = commands
     .flatMap((command) =>
-      spellingsOf(command).filter(({ length }) => length > 1 || command.words.length === 1),
+      getCommandPaths(command).filter(({ length }) => length > 1 || command.words.length === 1),
     )
-    .map((spelling) => spelling.join(' '))
+    .map((path) => path.join(' '))
   // The longest prefix that resembles a command gives the best suggestion.
   const suggestion = words
     .map((_word, index) => nearest(words.slice(0, words.length - index).join(' '), names))
     .find((name) => name !== undefined)
-  const group = ['piko', ...words.slice(0, known), '--help'].join(' ')
+  const group = ['piko', ...words.slice(0, matchedCount), '--help'].join(' ')
   const hint = suggestion === undefined ? `see ${group}` : `did you mean "piko ${suggestion}"?`
-  return new UsageError(`unknown command "${words.slice(0, known + 1).join(' ')}"; ${hint}`)
+  return new UsageError(`unknown command "${words.slice(0, matchedCount + 1).join(' ')}"; ${hint}`)
 }
 
 type Style = 'bold' | 'red' | 'green' | 'cyan'
 
-const CODES: Readonly<Record<Style, readonly [on: number, off: number]>> = {
+const ANSI_CODES: Readonly<Record<Style, readonly [on: number, off: number]>> = {
   bold: [1, 22],
   red: [31, 39],
   green: [32, 39],
   cyan: [36, 39],
 }
 
-function painted(style: Style, text: string): string {
-  const [on, off] = CODES[style]
+function colorize(style: Style, text: string): string {
+  const [on, off] = ANSI_CODES[style]
   return `\u001b[${on}m${text}\u001b[${off}m`
 }
 
 /** Colors the output of `formatDiagnostics`: messages in bold, suggestions in green. */
-export function coloredProblems(text: string): string {
+export function colorizeDiagnostics(text: string): string {
   return text
     .split('\n')
     .map((line) => {
-      if (/^ +\| +\^+$/.test(line)) return line.replace(/\^+/, (carets) => painted('red', carets))
-      if (line.startsWith('  did you mean')) return painted('green', line)
-      return /^\S/.test(line) ? painted('bold', line) : line
+      if (/^ +\| +\^+$/.test(line)) return line.replace(/\^+/, (carets) => colorize('red', carets))
+      if (line.startsWith('  did you mean')) return colorize('green', line)
+      return /^\S/.test(line) ? colorize('bold', line) : line
     })
     .join('\n')
 }
 
 /** Colors help text: headings in bold, flags in cyan. */
-function coloredHelp(text: string): string {
+function colorizeHelp(text: string): string {
   return text
     .split('\n')
     .map((line) => {
       if (/^[A-Z][\w ]*:/.test(line)) {
-        return line.replace(/^[^:]*:/, (heading) => painted('bold', heading))
+        return line.replace(/^[^:]*:/, (heading) => colorize('bold', heading))
       }
-      return line.replace(/^ {2}--\S+/, (flag) => painted('cyan', flag))
+      return line.replace(/^ {2}--\S+/, (flag) => colorize('cyan', flag))
     })
     .join('\n')
 }

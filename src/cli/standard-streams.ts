@@ -6,7 +6,7 @@ import { ExitCode } from './exit-code.ts'
  * Error codes that mean the reader closed the pipe or socket, as `head` does. This is not a
  * failure.
  */
-const READER_GONE: ReadonlySet<unknown> = new Set(['EPIPE', 'ECONNRESET', 'EOF'])
+const READER_CLOSED_CODES: ReadonlySet<unknown> = new Set(['EPIPE', 'ECONNRESET', 'EOF'])
 
 /**
  * Wraps a command's stdout and stderr. Writes to a pipe are asynchronous, so the process must await
@@ -17,8 +17,8 @@ export class StandardStreams {
   readonly outputClosed: Promise<void>
   private readonly stdout: Writable
   private readonly stderr: Writable
-  private printed = Promise.resolve()
-  private warned = Promise.resolve()
+  private stdoutFlushed = Promise.resolve()
+  private stderrFlushed = Promise.resolve()
   private printError: Error | undefined
 
   constructor({ stdout, stderr }: { readonly stdout: Writable; readonly stderr: Writable }) {
@@ -32,7 +32,7 @@ export class StandardStreams {
   }
 
   print(text: string): void {
-    this.printed = new Promise((resolve) => {
+    this.stdoutFlushed = new Promise((resolve) => {
       this.stdout.write(text, (error) => {
         this.printError ??= error ?? undefined
         resolve()
@@ -41,7 +41,7 @@ export class StandardStreams {
   }
 
   warn(text: string): void {
-    this.warned = new Promise((resolve) => {
+    this.stderrFlushed = new Promise((resolve) => {
       this.stderr.write(text, () => resolve())
     })
   }
@@ -51,11 +51,11 @@ export class StandardStreams {
    * output was lost.
    */
   async finish(code: number): Promise<number> {
-    await this.printed
+    await this.stdoutFlushed
     const { printError } = this
-    const isLost = printError !== undefined && !READER_GONE.has(errorCode(printError))
+    const isLost = printError !== undefined && !READER_CLOSED_CODES.has(errorCode(printError))
     if (isLost) this.warn(`piko: the output could not be written: ${describeError(printError)}\n`)
-    await this.warned
+    await this.stderrFlushed
     return isLost && code === ExitCode.ok ? ExitCode.failure : code
   }
 }

@@ -8,25 +8,34 @@ import { StateDirLock } from './state-dir-lock.ts'
 const NEVER_MS = 3_600_000
 const OF_OTHER_HOST = 'owner.server.7.far-away.00000000.00000000'
 
-function lockOf(folder, options = {}) {
+function lockOf(directory, options = {}) {
   const logger = new LogWatch()
-  const lock = new StateDirLock({ folder, program: 'server', logger, patienceMs: 0, ...options })
+  const lock = new StateDirLock({
+    directory,
+    program: 'server',
+    logger,
+    acquireTimeoutMs: 0,
+    ...options,
+  })
   onTestFinished(() => lock.release())
   return Object.assign(lock, { logger })
 }
 
-test.each(['short', 'long'.repeat(60)])('StateDirLock: only one process can lock path %#', async (name) => {
-  const folder = join(stateFolder(), name)
-  const first = lockOf(folder, { program: 'agent' })
-  await first.acquire()
-  await expect(lockOf(folder).acquire()).rejects.toThrow(
-    `${folder} is in use by piko agent (process ${process.pid} on `,
-  )
-  await lockOf(join(folder, 'another')).acquire()
-  first.release()
-  expect(readdirSync(folder)).toEqual(['another'])
-  await lockOf(folder).acquire()
-})
+test.each(['short', 'long'.repeat(60)])(
+  'StateDirLock: only one process can lock path %#',
+  async (name) => {
+    const folder = join(stateFolder(), name)
+    const first = lockOf(folder, { program: 'agent' })
+    await first.acquire()
+    await expect(lockOf(folder).acquire()).rejects.toThrow(
+      `${folder} is in use by piko agent (process ${process.pid} on `,
+    )
+    await lockOf(join(folder, 'another')).acquire()
+    first.release()
+    expect(readdirSync(folder)).toEqual(['another'])
+    await lockOf(folder).acquire()
+  },
+)
 
 test('StateDirLock: processes that start at the same time acquire the lock one after another', async () => {
   const folder = stateFolder()
@@ -39,7 +48,9 @@ test('StateDirLock: processes that start at the same time acquire the lock one a
     owners -= 1
     lock.release()
   }
-  await Promise.all(Array.from({ length: 5 }, () => own(lockOf(folder, { patienceMs: NEVER_MS }))))
+  await Promise.all(
+    Array.from({ length: 5 }, () => own(lockOf(folder, { acquireTimeoutMs: NEVER_MS }))),
+  )
   expect(seen).toEqual([1, 1, 1, 1, 1])
 })
 
@@ -47,7 +58,7 @@ test('StateDirLock: a successor waits past its timeout for an owner that is shut
   const folder = stateFolder()
   const [first, second] = [lockOf(folder), lockOf(folder)]
   await first.acquire()
-  first.stopping()
+  first.markStopping()
   const acquired = second.acquire()
   await second.logger.logged('waiting for state_dir')
   first.release()

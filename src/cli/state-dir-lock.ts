@@ -10,16 +10,16 @@ import type { Logger } from '../log/logger.ts'
 import { describeError, errorCode } from '../std/errors.ts'
 
 /** How long to wait for the lock if its owner is not shutting down. */
-const PATIENCE_MS = 5_000
+const ACQUIRE_TIMEOUT_MS = 5_000
 /** How often the owner scans the directory. */
-const WATCH_MS = 1_000
+const WATCH_INTERVAL_MS = 1_000
 /** How many watch intervals to wait for a sign of life from an owner on another host. */
-const WATCHES_MAX = 3
+const REMOTE_OWNER_INTERVALS = 3
 const RETRY_MS = 200
 /**
  * Probe timeout. An owner that takes longer to reply is busy or frozen, but still holds the lock.
  */
-const ANSWER_MS = 1_000
+const PROBE_TIMEOUT_MS = 1_000
 /**
  * The size of `sun_path` on macOS, minus the terminating NUL. Node silently truncates longer paths.
  */
@@ -32,10 +32,10 @@ const SOCKET_PATH_MAX = 103
 const SOCKET_NAME = /^owner\.([a-z]+)\.(\d+)\.([\w-]*)\.([0-9a-f]{8})\.[0-9a-f]{8}$/
 
 export interface StateDirLockOptions {
-  readonly folder: string
+  readonly directory: string
   readonly program: 'server' | 'agent'
   readonly logger: Logger
-  readonly patienceMs?: number
+  readonly acquireTimeoutMs?: number
   readonly watchMs?: number
 }
 
@@ -46,9 +46,9 @@ interface Owner {
 }
 
 /** Stands in for the owner when our socket was removed but no other socket was found. */
-const UNSEEN: Owner = { text: 'another program', isStopping: false }
+const UNKNOWN_OWNER: Owner = { text: 'another program', isStopping: false }
 
-interface Claim {
+interface LockSocket {
   readonly name: string
   close(): void
 }
@@ -83,18 +83,18 @@ export class StateDirLock {
    */
   readonly lost: Promise<Error>
   private readonly options: StateDirLockOptions
-  private readonly folder: string
+  private readonly directory: string
   private readonly boot = bootId()
-  private claim: Claim | undefined
+  private lockSocket: LockSocket | undefined
   /** The error from the last failed attempt to listen. */
-  private obstacle: unknown
+  private listenError: unknown
   private state: 'claiming' | 'running' | 'stopping' | 'released' = 'claiming'
-  private lose: (error: Error) => void = () => {}
+  private resolveLost: (error: Error) => void = () => {}
 
   constructor(options: StateDirLockOptions) {
     this.options = options
-    this.folder = resolve(options.folder)
-    this.lost = new Promise((settle) => (this.lose = settle))
+    this.directory = resolve(options.directory)
+    this.lost = new Promise((settle) => (this.resolveLost = settle))
   }
 
   /**
@@ -102,92 +102,99 @@ export class StateDirLock {
    * reports that it is shutting down, and then rejects.
    */
   async acquire(): Promise<void> {
-    const { logger, patienceMs = PATIENCE_MS } = this.options
-    await mkdir(this.folder, { recursive: true, mode: 0o700 }).catch(() => {})
-    let deadlineMs = performance.now() + patienceMs
-    for (let tries = 0, owner; (owner = await this.attempt()) !== undefined; tries++) {
-      if (owner.isStopping) deadlineMs = performance.now() + patienceMs + RETRY_MS
-      if (performance.now() >= deadlineMs) throw this.inUse(owner)
+    const { logger, acquireTimeoutMs = ACQUIRE_TIMEOUT_MS } = this.options
+    await mkdir(this.directory, { recursive: true, mode: 0o700 }).catch(() => {})
+    let deadlineMs = performance.now() + acquireTimeoutMs
+    for (let tries = 0, owner; (owner = await this.tryAcquire()) !== undefined; tries++) {
+      if (owner.isStopping) deadlineMs = performance.now() + acquireTimeoutMs + RETRY_MS
+      if (performance.now() >= deadlineMs) throw this.inUseError(owner)
       if (tries === 0) logger.info('waiting for state_dir', { owner: owner.text })
       await wait(RETRY_MS * (0.5 + Math.random()))
     }
     if (this.state === 'claiming') this.state = 'running'
-    if (this.claim === undefined) {
-      const isReadOnly = ['EROFS', 'EACCES'].includes(errorCode(this.obstacle) ?? '')
-      const about = { path: this.folder, reason: describeError(this.obstacle) }
-      logger[isReadOnly ? 'debug' : 'warn']('state_dir is not locked', about)
+    if (this.lockSocket === undefined) {
+      const isReadOnly = ['EROFS', 'EACCES'].includes(errorCode(this.listenError) ?? '')
+      const logFields = { path: this.directory, reason: describeError(this.listenError) }
+      logger[isReadOnly ? 'debug' : 'warn']('state_dir is not locked', logFields)
       if (isReadOnly) return
     }
     if (process.platform !== 'win32') void this.watch()
   }
 
   /** Reports this process as shutting down, so that a successor keeps waiting for the lock. */
-  stopping(): void {
+  markStopping(): void {
     this.state = 'stopping'
   }
 
   release(): void {
     this.state = 'released'
-    this.withdraw()
+    this.closeSocket()
   }
 
   /** Tries to take the lock. Resolves with the current owner if another process holds it. */
-  private async attempt(): Promise<Owner | undefined> {
-    this.withdraw()
-    this.claim = await this.listen().catch((error: unknown) => void (this.obstacle = error))
-    const owner = await (process.platform === 'win32' ? this.ownerOfPipe() : this.ownerOfSockets())
-    if (owner !== undefined || this.state === 'released') this.withdraw()
+  private async tryAcquire(): Promise<Owner | undefined> {
+    this.closeSocket()
+    this.lockSocket = await this.listen().catch((error: unknown) => void (this.listenError = error))
+    const owner = await (process.platform === 'win32'
+      ? this.findPipeOwner()
+      : this.findSocketOwner())
+    if (owner !== undefined || this.state === 'released') this.closeSocket()
     return owner
   }
 
-  private async ownerOfPipe(): Promise<Owner | undefined> {
-    if (this.claim !== undefined || errorCode(this.obstacle) !== 'EADDRINUSE') return undefined
-    return { text: 'another piko', isStopping: (await this.ask('')) === 'stopping' }
+  private async findPipeOwner(): Promise<Owner | undefined> {
+    if (this.lockSocket !== undefined || errorCode(this.listenError) !== 'EADDRINUSE')
+      return undefined
+    return { text: 'another piko', isStopping: (await this.probe('')) === 'stopping' }
   }
 
-  private async ownerOfSockets(): Promise<Owner | undefined> {
-    const { claim } = this
-    const others = (await this.sockets()).filter((name) => name !== claim?.name)
-    let distant: string | undefined
+  private async findSocketOwner(): Promise<Owner | undefined> {
+    const { lockSocket } = this
+    const others = (await this.listSockets()).filter((name) => name !== lockSocket?.name)
+    let remoteSocket: string | undefined
     // A process that is only contending for the lock is reported last, since the operator needs to
     // know the actual owner.
-    let rival: Owner | undefined
+    let contender: Owner | undefined
     for (const name of others) {
-      const answer = await this.ask(name)
-      if (answer === 'running' || answer === 'stopping') {
-        return { text: ownerText(name), isStopping: answer === 'stopping' }
+      const ownerState = await this.probe(name)
+      if (ownerState === 'running' || ownerState === 'stopping') {
+        return { text: describeOwner(name), isStopping: ownerState === 'stopping' }
       }
-      if (answer === 'claiming') rival = { text: ownerText(name), isStopping: false }
-      if (answer === 'unknown' || SOCKET_NAME.exec(name)?.[4] !== this.boot) distant = name
+      if (ownerState === 'claiming') contender = { text: describeOwner(name), isStopping: false }
+      if (ownerState === 'unknown' || SOCKET_NAME.exec(name)?.[4] !== this.boot) remoteSocket = name
     }
-    if (rival !== undefined || claim === undefined) return rival
-    if (distant !== undefined) await wait(WATCHES_MAX * (this.options.watchMs ?? WATCH_MS))
+    if (contender !== undefined || lockSocket === undefined) return contender
+    if (remoteSocket !== undefined)
+      await wait(REMOTE_OWNER_INTERVALS * (this.options.watchMs ?? WATCH_INTERVAL_MS))
     // Check that our socket still exists both before and after the removal. The first check avoids
     // removing a live owner's socket; the second detects a process doing the same thing
     // concurrently.
-    if ((await this.sockets()).includes(claim.name)) await this.remove(others)
-    if ((await this.sockets()).includes(claim.name)) return undefined
-    return distant === undefined ? UNSEEN : { text: ownerText(distant), isStopping: false }
+    if ((await this.listSockets()).includes(lockSocket.name)) await this.remove(others)
+    if ((await this.listSockets()).includes(lockSocket.name)) return undefined
+    return remoteSocket === undefined
+      ? UNKNOWN_OWNER
+      : { text: describeOwner(remoteSocket), isStopping: false }
   }
 
   /** Periodically removes other processes' sockets, and reacquires the lock if ours was removed. */
   private async watch(): Promise<void> {
     for (;;) {
-      await wait(this.options.watchMs ?? WATCH_MS, undefined, { ref: false })
+      await wait(this.options.watchMs ?? WATCH_INTERVAL_MS, undefined, { ref: false })
       // A failed scan, e.g. from running out of file descriptors, is no reason to give up the lock.
-      const names = await socketsIn(this.folder).catch(() => undefined)
+      const names = await readSocketNames(this.directory).catch(() => undefined)
       if (this.state === 'released') return
       if (names === undefined) continue
-      const own = this.claim?.name ?? ''
-      if (names.includes(own)) await this.remove(names.filter((name) => name !== own))
+      const ourSocket = this.lockSocket?.name ?? ''
+      if (names.includes(ourSocket)) await this.remove(names.filter((name) => name !== ourSocket))
       else {
-        const owner = await this.attempt()
-        if (owner !== undefined && owner !== UNSEEN) return this.lose(this.inUse(owner))
+        const owner = await this.tryAcquire()
+        if (owner !== undefined && owner !== UNKNOWN_OWNER)
+          return this.resolveLost(this.inUseError(owner))
       }
     }
   }
 
-  private async listen(): Promise<Claim> {
+  private async listen(): Promise<LockSocket> {
     const host = hostname()
       .replaceAll(/[^\w-]/g, '-')
       .slice(0, 32)
@@ -196,7 +203,7 @@ export class StateDirLock {
     const server = createServer((socket) => {
       socket.on('error', () => {}).end(this.state, () => socket.destroy())
     }).unref()
-    const { path, free } = socketAddress(this.folder, name)
+    const { path, free } = socketAddress(this.directory, name)
     const close = () => {
       // Closing unlinks the socket by path, so close the server before freeing the path.
       server.close()
@@ -214,13 +221,13 @@ export class StateDirLock {
     return { name, close }
   }
 
-  private async ask(
+  private async probe(
     name: string,
   ): Promise<'claiming' | 'running' | 'stopping' | 'dead' | 'unknown'> {
     let address: SocketAddress | undefined
     try {
-      address = socketAddress(this.folder, name)
-      const socket = connect({ path: address.path, signal: AbortSignal.timeout(ANSWER_MS) })
+      address = socketAddress(this.directory, name)
+      const socket = connect({ path: address.path, signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) })
       const state = (await socket.toArray()).join('')
       return state === 'claiming' || state === 'stopping' ? state : 'running'
     } catch (error) {
@@ -233,32 +240,32 @@ export class StateDirLock {
     }
   }
 
-  private async sockets(): Promise<string[]> {
-    return socketsIn(this.folder).catch(() => [])
+  private async listSockets(): Promise<string[]> {
+    return readSocketNames(this.directory).catch(() => [])
   }
 
   private async remove(names: readonly string[]): Promise<void> {
-    await Promise.allSettled(names.map(async (name) => rm(join(this.folder, name))))
+    await Promise.allSettled(names.map(async (name) => rm(join(this.directory, name))))
   }
 
-  private withdraw(): void {
-    this.claim?.close()
-    this.claim = undefined
+  private closeSocket(): void {
+    this.lockSocket?.close()
+    this.lockSocket = undefined
   }
 
-  private inUse({ text }: Owner): Error {
+  private inUseError({ text }: Owner): Error {
     return new Error(
-      `state_dir ${this.folder} is in use by ${text}; stop that process, or give each process ` +
+      `state_dir ${this.directory} is in use by ${text}; stop that process, or give each process ` +
         'a directory of its own',
     )
   }
 }
 
-async function socketsIn(folder: string): Promise<string[]> {
-  return (await readdir(folder)).filter((name) => SOCKET_NAME.test(name))
+async function readSocketNames(directory: string): Promise<string[]> {
+  return (await readdir(directory)).filter((name) => SOCKET_NAME.test(name))
 }
 
-function ownerText(name: string): string {
+function describeOwner(name: string): string {
   const [, program, pid, host] = SOCKET_NAME.exec(name) ?? []
   return `piko ${program} (process ${pid} on ${host})`
 }
@@ -269,13 +276,13 @@ function ownerText(name: string): string {
  */
 function bootId(): string {
   try {
-    return hashOf(readFileSync('/proc/sys/kernel/random/boot_id', 'utf8')).slice(0, 8)
+    return sha256Hex(readFileSync('/proc/sys/kernel/random/boot_id', 'utf8')).slice(0, 8)
   } catch {
-    return hashOf(hostname()).slice(0, 8)
+    return sha256Hex(hostname()).slice(0, 8)
   }
 }
 
-function hashOf(text: string): string {
+function sha256Hex(text: string): string {
   return createHash('sha256').update(text).digest('hex')
 }
 
@@ -288,19 +295,19 @@ interface SocketAddress {
  * Returns a path to `name` that is short enough for a socket. It stays valid until `free` is
  * called.
  */
-function socketAddress(folder: string, name: string): SocketAddress {
+function socketAddress(directory: string, name: string): SocketAddress {
   if (process.platform === 'win32') {
-    const id = hashOf(realpathSync.native(folder).toLowerCase())
+    const id = sha256Hex(realpathSync.native(directory).toLowerCase())
     return { path: `\\\\.\\pipe\\piko-state-${id}`, free: () => {} }
   }
-  const path = join(folder, name)
+  const path = join(directory, name)
   if (Buffer.byteLength(path) <= SOCKET_PATH_MAX) return { path, free: () => {} }
   if (process.platform === 'linux') {
-    const descriptor = openSync(folder, 'r')
+    const descriptor = openSync(directory, 'r')
     return { path: `/proc/self/fd/${descriptor}/${name}`, free: () => closeSync(descriptor) }
   }
   // Use /tmp, because TMPDIR on macOS is itself too long.
   const link = `/tmp/piko-${randomBytes(8).toString('hex')}`
-  symlinkSync(folder, link)
+  symlinkSync(directory, link)
   return { path: join(link, name), free: () => rmSync(link, { force: true }) }
 }

@@ -7,7 +7,7 @@ import { statusConfig } from './status/settings.ts'
 import { forwardConfig, forwardTcpConfig } from '../forward/settings.ts'
 import { serverConfig } from '../server/settings.ts'
 import { loadConfig } from '../config/read/load-config.ts'
-import { leavesOf } from '../config/schema/section.ts'
+import { walkLeaves } from '../config/schema/section.ts'
 import type { Section } from '../config/schema/section.ts'
 
 /** Secrets with variables that were not replaced: the text `${…}` itself would be the secret. */
@@ -20,7 +20,7 @@ const PROGRAMS: readonly (readonly [string, Section])[] = [
 ]
 
 const SECRETS = PROGRAMS.flatMap(([program, root]) =>
-  [...leavesOf(root)].flatMap(({ path, flag, setting }) => {
+  [...walkLeaves(root)].flatMap(({ path, flag, setting }) => {
     const field = setting.node === 'list' ? setting.of : setting
     return field.node === 'field' && field.secret === true
       ? [{ program, root, setting: path.join('.'), path, flag: flag as string }]
@@ -53,7 +53,7 @@ test.each(SECRETS)('$program: $setting rejects unexpanded variables', (one) => {
 test('a secret read from a separate file also rejects unexpanded variables', () => {
   const argv = ['--connect.token-file', fileOf('${PIKO_TOKEN}\n')]
   expect(() => loadConfig(forwardConfig, { argv })).toThrow(
-    'token file has ${PIKO_TOKEN}, but files of values are not expanded',
+    'token file has ${PIKO_TOKEN}, but variables in referenced files are not expanded',
   )
 })
 
@@ -96,16 +96,19 @@ const GUARDS: readonly { root: Section; path: readonly string[] }[] = [
   })),
 ]
 
-test.each(GUARDS)('$program: $setting is not silently dropped when its variable is unset', ({ root, path }) => {
-  const load = (value: string) => () => {
-    const settings = path.reduceRight<unknown>((inner, key) => ({ [key]: inner }), value)
-    return loadConfig(root, { file: fileOf(JSON.stringify(settings)), expandEnv: true })
-  }
-  expect(load('${KEY:?see the wiki}')).toThrow('KEY, which is empty or not set: see the wiki')
-  expect(load('${KEY:-}')).toThrow('is empty, because the variable KEY is empty or not set')
-  expect(load('${KEY:-$OTHER}')).toThrow('is empty, because the variable KEY is empty or not set')
-  expect(load('${KEY:}')).not.toThrow('KEY')
-})
+test.each(GUARDS)(
+  '$program: $setting is not silently dropped when its variable is unset',
+  ({ root, path }) => {
+    const load = (value: string) => () => {
+      const settings = path.reduceRight<unknown>((inner, key) => ({ [key]: inner }), value)
+      return loadConfig(root, { file: fileOf(JSON.stringify(settings)), expandEnv: true })
+    }
+    expect(load('${KEY:?see the wiki}')).toThrow('KEY, which is empty or not set: see the wiki')
+    expect(load('${KEY:-}')).toThrow('is empty, because the variable KEY is empty or not set')
+    expect(load('${KEY:-$OTHER}')).toThrow('is empty, because the variable KEY is empty or not set')
+    expect(load('${KEY:}')).not.toThrow('KEY')
+  },
+)
 
 test('other settings keep their default for ${NAME:-}', () => {
   const file = fileOf('proxy: { timeout: "${TIMEOUT:-}" }')

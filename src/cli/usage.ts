@@ -16,7 +16,7 @@ export interface Usage {
 }
 
 /** Formats the usage line for help and errors: `piko agent tcp <endpoint> <addr> [flags]`. */
-export function usageOf({ words, arguments: expected }: Usage): string {
+export function formatUsage({ words, arguments: expected }: Usage): string {
   return ['piko', ...words, expected, '[flags]'].filter((part) => part !== '').join(' ')
 }
 
@@ -25,20 +25,20 @@ export function usageOf({ words, arguments: expected }: Usage): string {
  * `[server|agent] <file>`. Arguments in the same brackets must be given together or not at all.
  * Throws a UsageError naming the missing or unexpected argument.
  */
-export function checkArguments(command: Usage, given: readonly string[]): void {
+export function checkArguments(command: Usage, args: readonly string[]): void {
   const groups = (command.arguments.match(/\[[^\]]*\]|\S+/g) ?? []).map((group) => ({
     isOptional: group.startsWith('['),
     names: group.replaceAll(/[[\]]/g, '').split(' '),
   }))
-  if (countsOf(groups).has(given.length)) return
+  if (getValidCounts(groups).has(args.length)) return
   const names = groups.flatMap((group) => group.names)
   const required = groups.flatMap((group) => (group.isOptional ? [] : group.names))
-  const missing = (given.length < required.length ? required : names)[given.length]
+  const missing = (args.length < required.length ? required : names)[args.length]
   const problem =
     missing === undefined
-      ? `unexpected argument ${JSON.stringify(given[names.length])}`
+      ? `unexpected argument ${JSON.stringify(args[names.length])}`
       : `${missing} is missing`
-  throw new UsageError(`${problem}; usage: ${usageOf(command)}`)
+  throw new UsageError(`${problem}; usage: ${formatUsage(command)}`)
 }
 
 interface ArgumentGroup {
@@ -47,7 +47,7 @@ interface ArgumentGroup {
 }
 
 /** Returns the valid argument counts. */
-function countsOf(groups: readonly ArgumentGroup[]): ReadonlySet<number> {
+function getValidCounts(groups: readonly ArgumentGroup[]): ReadonlySet<number> {
   let counts = new Set([0])
   for (const { isOptional, names } of groups) {
     const longer = [...counts].map((count) => count + names.length)

@@ -10,8 +10,8 @@ function newTable(inFlight: (nodeId: string) => number = () => 0): ClusterTable 
 }
 
 function serve(table: ClusterTable, id: string, endpoint: string, count = 1): void {
-  if (table.node(id) === undefined) table.joined(id, `${id}:1`, 0)
-  table.upserted(id, endpointKey(asRouteKey(endpoint)), String(count), 0)
+  if (table.node(id) === undefined) table.addNode(id, `${id}:1`, 0)
+  table.upsertKey(id, endpointKey(asRouteKey(endpoint)), String(count), 0)
 }
 
 function chosenShare(table: ClusterTable, endpoint: string, id: string): number {
@@ -21,7 +21,7 @@ function chosenShare(table: ClusterTable, endpoint: string, id: string): number 
 
 test('ClusterTable: selects a peer that serves the endpoint, never the local node', () => {
   const table = newTable()
-  table.upserted('me', endpointKey(asRouteKey('shop')), '3', 0)
+  table.upsertKey('me', endpointKey(asRouteKey('shop')), '3', 0)
   expect(table.choose(asRouteKey('shop'), 0)).toBeUndefined()
   serve(table, 'n2', 'shop')
   expect(table.choose(asRouteKey('shop'), 0)?.id).toBe('n2')
@@ -31,15 +31,15 @@ test('ClusterTable: selects a peer that serves the endpoint, never the local nod
 
 test('ClusterTable: counts an endpoint once, as long as one of its nodes is reachable', () => {
   const table = newTable()
-  table.upserted('me', endpointKey(asRouteKey('shop')), '3', 0)
+  table.upsertKey('me', endpointKey(asRouteKey('shop')), '3', 0)
   serve(table, 'n2', 'shop')
   serve(table, 'n2', 'wiki')
   expect(table.endpointCount).toBe(2)
-  table.unreachable('n2', 0)
+  table.markUnreachable('n2', 0)
   expect(table.endpointCount).toBe(1)
-  table.reachable('n2')
+  table.markReachable('n2')
   expect(table.endpointCount).toBe(2)
-  table.left('n2', 0)
+  table.markLeft('n2', 0)
   expect(table.endpointCount).toBe(1)
 })
 
@@ -65,24 +65,24 @@ test('ClusterTable: skips tried, unreachable and departed nodes, and uses ejecte
   const table = newTable()
   serve(table, 'n2', 'shop')
   expect(table.choose(asRouteKey('shop'), 0, { triedNodes: new Set(['n2']) })).toBeUndefined()
-  table.unreachable('n2', 0)
+  table.markUnreachable('n2', 0)
   expect(table.choose(asRouteKey('shop'), 0)).toBeUndefined()
-  table.reachable('n2')
-  table.ejections.failed('n2', 0)
+  table.markReachable('n2')
+  table.ejections.recordFailure('n2', 0)
   serve(table, 'n3', 'shop')
   expect(chosenShare(table, 'shop', 'n2')).toBe(0)
   expect(table.choose(asRouteKey('shop'), 999, { triedNodes: new Set(['n3']) })?.id).toBe('n2')
-  table.unreachable('n3', 0)
+  table.markUnreachable('n3', 0)
   expect(table.choose(asRouteKey('shop'), 999)?.id).toBe('n2')
-  table.left('n2', 0)
-  table.reachable('n2')
+  table.markLeft('n2', 0)
+  table.markReachable('n2')
   expect(table.choose(asRouteKey('shop'), 2_000)).toBeUndefined()
 })
 
 test('ClusterTable: recordServiceFailure ejects a node for that endpoint only', () => {
   const table = newTable()
   for (const id of ['n2', 'n3']) for (const endpoint of ['shop', 'wiki']) serve(table, id, endpoint)
-  table.serviceUnreachable('n2', asRouteKey('shop'), 0)
+  table.recordServiceFailure('n2', asRouteKey('shop'), 0)
   expect(chosenShare(table, 'shop', 'n2')).toBe(0)
   expect(chosenShare(table, 'wiki', 'n2')).toBeGreaterThan(0.3)
   const triedNodes = new Set(['n3'])
@@ -95,9 +95,9 @@ test('ClusterTable: disappearedRecently is true for two seconds after the last u
   const table = newTable()
   serve(table, 'n2', 'shop')
   serve(table, 'n3', 'shop')
-  table.deleted('n3', endpointKey(asRouteKey('shop')), 100)
+  table.deleteKey('n3', endpointKey(asRouteKey('shop')), 100)
   expect(table.disappearedRecently(asRouteKey('shop'), 100)).toBe(false)
-  table.unreachable('n2', 200)
+  table.markUnreachable('n2', 200)
   expect(table.disappearedRecently(asRouteKey('shop'), 2_200)).toBe(true)
   expect(table.disappearedRecently(asRouteKey('shop'), 2_201)).toBe(false)
   expect(table.disappearedRecently(asRouteKey('never'), 200)).toBe(false)
@@ -108,7 +108,7 @@ test('ClusterTable: disappearedRecently is true for two seconds after the last u
 test('ClusterTable: marks the endpoints of a departed node as recently disappeared', () => {
   const table = newTable()
   serve(table, 'n2', 'shop')
-  table.left('n2', 100)
+  table.markLeft('n2', 100)
   expect(table.disappearedRecently(asRouteKey('shop'), 200)).toBe(true)
   expect(table.node('n2')?.endpoints.size).toBe(0)
 })
@@ -117,25 +117,25 @@ test('ClusterTable: marks an endpoint as TLS passthrough while any node advertis
   const table = newTable()
   const shop = asRouteKey('shop')
   for (const id of ['n2', 'n3', 'n4']) {
-    table.joined(id, `${id}:1`, 0)
-    table.upserted(id, tlsKey(shop), 'true', 0)
+    table.addNode(id, `${id}:1`, 0)
+    table.upsertKey(id, tlsKey(shop), 'true', 0)
   }
   expect([table.tlsEndpoints.has(shop), table.tlsEndpoints.size]).toEqual([true, 1])
-  table.deleted('n2', tlsKey(shop), 0)
-  table.left('n3', 0)
+  table.deleteKey('n2', tlsKey(shop), 0)
+  table.markLeft('n3', 0)
   expect(table.tlsEndpoints.has(shop)).toBe(true)
-  table.left('n4', 0)
+  table.markLeft('n4', 0)
   expect([table.tlsEndpoints.has(shop), table.tlsEndpoints.size]).toEqual([false, 0])
 })
 
 test('ClusterTable: parses addresses from gossip keys and ignores unknown keys and malformed counts', () => {
   const table = newTable()
-  table.joined('n2', '10.0.0.2:1', 0)
-  table.upserted('n2', 'proxy_addr', '10.0.0.2:8000', 0)
-  table.upserted('n2', 'admin_addr', '10.0.0.2:8002', 0)
-  table.upserted('n2', 'colour', 'blue', 0)
+  table.addNode('n2', '10.0.0.2:1', 0)
+  table.upsertKey('n2', 'proxy_addr', '10.0.0.2:8000', 0)
+  table.upsertKey('n2', 'admin_addr', '10.0.0.2:8002', 0)
+  table.upsertKey('n2', 'colour', 'blue', 0)
   for (const value of ['-1', '0', 'x', '1e9', '']) {
-    table.upserted('n2', endpointKey(asRouteKey('shop')), value, 0)
+    table.upsertKey('n2', endpointKey(asRouteKey('shop')), value, 0)
   }
   expect(table.node('n2')).toMatchObject({
     gossipAddress: '10.0.0.2:1',
@@ -147,23 +147,23 @@ test('ClusterTable: parses addresses from gossip keys and ignores unknown keys a
 
 test('ClusterTable: resets the state of a node that rejoins', () => {
   const table = newTable()
-  table.joined('n2', 'n2:1', 0)
+  table.addNode('n2', 'n2:1', 0)
   expect(table.node('n2')).toMatchObject({ relayVersion: 1, features: new Set() })
-  table.upserted('n2', RELAY_VERSION_KEY, '2', 0)
-  table.upserted('n2', FEATURES_KEY, 'avoid-node flies', 0)
+  table.upsertKey('n2', RELAY_VERSION_KEY, '2', 0)
+  table.upsertKey('n2', FEATURES_KEY, 'avoid-node flies', 0)
   const announced = { relayVersion: 2, features: new Set(['avoid-node', 'flies']) }
   expect(table.node('n2')).toMatchObject(announced)
   // The node restarts with an older release under the same ID.
-  table.joined('n2', 'n2:1', 0)
+  table.addNode('n2', 'n2:1', 0)
   expect(table.node('n2')).toMatchObject({ relayVersion: 1, features: new Set() })
 })
 
 test("ClusterTable: merges a node's features from both gossip keys", () => {
   const table = newTable()
-  table.joined('n2', 'n2:1', 0)
-  table.upserted('n2', LATER_FEATURES_KEY, 'swims', 0)
-  table.upserted('n2', FEATURES_KEY, 'avoid-node', 0)
-  table.upserted('n2', LATER_FEATURES_KEY, 'flies', 0)
+  table.addNode('n2', 'n2:1', 0)
+  table.upsertKey('n2', LATER_FEATURES_KEY, 'swims', 0)
+  table.upsertKey('n2', FEATURES_KEY, 'avoid-node', 0)
+  table.upsertKey('n2', LATER_FEATURES_KEY, 'flies', 0)
   expect(table.node('n2')?.features).toEqual(new Set(['avoid-node', 'flies']))
 })
 
@@ -171,8 +171,8 @@ test.each(['', ' ', 'Avoid', 'a  b', 'a b ', 'a,b', '"a"', `a ${'x'.repeat(33)}`
   'ClusterTable: treats a malformed feature list as empty: %j',
   (value) => {
     const table = newTable()
-    table.joined('n2', 'n2:1', 0)
-    table.upserted('n2', FEATURES_KEY, value, 0)
+    table.addNode('n2', 'n2:1', 0)
+    table.upsertKey('n2', FEATURES_KEY, value, 0)
     expect(table.node('n2')?.features.size).toBe(0)
   },
 )
@@ -181,8 +181,8 @@ test.each(['', '0', '-1', '1.5', '100', 'two'])(
   'ClusterTable: treats a malformed relay version as version 1: %j',
   (value) => {
     const table = newTable()
-    table.joined('n2', 'n2:1', 0)
-    table.upserted('n2', RELAY_VERSION_KEY, value, 0)
+    table.addNode('n2', 'n2:1', 0)
+    table.upsertKey('n2', RELAY_VERSION_KEY, value, 0)
     expect(table.node('n2')?.relayVersion).toBe(1)
   },
 )
@@ -207,14 +207,14 @@ test('ClusterTable: candidates stay consistent with node state after events in a
     fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
       const table = newTable()
       for (const [nowMs, { what, id, endpoint, count }] of steps.entries()) {
-        if (what === 'joined') table.joined(id, 'x:1', nowMs)
-        else if (what === 'reachable') table.reachable(id)
+        if (what === 'joined') table.addNode(id, 'x:1', nowMs)
+        else if (what === 'reachable') table.markReachable(id)
         else if (what === 'set')
-          table.upserted(id, endpointKey(asRouteKey(endpoint)), String(count), nowMs)
-        else if (what === 'delete') table.deleted(id, endpointKey(asRouteKey(endpoint)), nowMs)
-        else if (what === 'unreachable') table.unreachable(id, nowMs)
-        else if (what === 'left') table.left(id, nowMs)
-        else table.expired(id, nowMs)
+          table.upsertKey(id, endpointKey(asRouteKey(endpoint)), String(count), nowMs)
+        else if (what === 'delete') table.deleteKey(id, endpointKey(asRouteKey(endpoint)), nowMs)
+        else if (what === 'unreachable') table.markUnreachable(id, nowMs)
+        else if (what === 'left') table.markLeft(id, nowMs)
+        else table.removeNode(id, nowMs)
         for (const name of ['a', 'b', 'c']) {
           const expected = [...table.nodes()]
             .filter((node) => node.id !== 'me' && node.status === 'reachable')
@@ -232,7 +232,7 @@ test('ClusterTable: resolves a host label by exact match, then lowercase, then a
   const table = newTable()
   for (const id of ['Shop', 'shop', 'Wiki', 'LAB', 'Lab']) serve(table, 'n2', id)
   const found = ['Shop', 'SHOP', 'wiki', 'WIKI', 'lab', 'Lab', 'None'].map((label) =>
-    table.endpointOfLabel('', label, 0),
+    table.resolveHostLabel('', label, 0),
   )
   expect(found).toEqual(['Shop', 'shop', 'Wiki', 'Wiki', undefined, 'Lab', 'none'])
 })
@@ -240,21 +240,21 @@ test('ClusterTable: resolves a host label by exact match, then lowercase, then a
 test('ClusterTable: finds case variants only under the same prefix', () => {
   const table = newTable()
   for (const id of ['t/Shop', 'T/Shop', 'Shop']) serve(table, 'n2', id)
-  expect(table.endpointOfLabel('t/', 'shop', 0)).toBe('Shop')
-  expect(table.caseVariants('t/', 'SHOP')).toEqual(['Shop'])
+  expect(table.resolveHostLabel('t/', 'shop', 0)).toBe('Shop')
+  expect(table.findCaseVariants('t/', 'SHOP')).toEqual(['Shop'])
 })
 
 test('ClusterTable: still resolves a case variant that disappeared recently', () => {
   const table = newTable()
   serve(table, 'n2', 'Shop')
-  table.deleted('n2', endpointKey(asRouteKey('Shop')), 1_000)
-  expect(table.endpointOfLabel('', 'shop', 2_000)).toBe('Shop')
-  expect(table.endpointOfLabel('', 'shop', 9_000)).toBe('shop')
+  table.deleteKey('n2', endpointKey(asRouteKey('Shop')), 1_000)
+  expect(table.resolveHostLabel('', 'shop', 2_000)).toBe('Shop')
+  expect(table.resolveHostLabel('', 'shop', 9_000)).toBe('shop')
   // The next endpoint to disappear evicts the old one, which resolves again once it is served.
   serve(table, 'n2', 'other')
-  table.deleted('n2', endpointKey(asRouteKey('other')), 9_000)
+  table.deleteKey('n2', endpointKey(asRouteKey('other')), 9_000)
   serve(table, 'n2', 'Shop')
-  expect(table.endpointOfLabel('', 'shop', 9_000)).toBe('Shop')
+  expect(table.resolveHostLabel('', 'shop', 9_000)).toBe('Shop')
 })
 
 test('ClusterTable: notifies watchers when endpoints and nodes are added or removed', () => {
@@ -271,10 +271,10 @@ test('ClusterTable: notifies watchers when endpoints and nodes are added or remo
     return heard.splice(0)
   }
   expect(newly(() => serve(table, 'n2', 'shop'))).toEqual(['shop true'])
-  expect(newly(() => table.unreachable('n2', 0))).toEqual(['n2 unreachable', 'shop false'])
-  expect(newly(() => table.reachable('n2'))).toEqual(['n2 reachable', 'shop true'])
+  expect(newly(() => table.markUnreachable('n2', 0))).toEqual(['n2 unreachable', 'shop false'])
+  expect(newly(() => table.markReachable('n2'))).toEqual(['n2 reachable', 'shop true'])
   expect(newly(() => serve(table, 'n3', 'shop'))).toEqual(['shop true'])
-  expect(newly(() => table.left('n2', 0))).toEqual(['n2 left'])
-  expect(newly(() => table.expired('n2', 0))).toEqual(['n2 forgotten'])
-  expect(newly(() => table.expired('n3', 0))).toEqual(['shop false', 'n3 forgotten'])
+  expect(newly(() => table.markLeft('n2', 0))).toEqual(['n2 left'])
+  expect(newly(() => table.removeNode('n2', 0))).toEqual(['n2 forgotten'])
+  expect(newly(() => table.removeNode('n3', 0))).toEqual(['shop false', 'n3 forgotten'])
 })

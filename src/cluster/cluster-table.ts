@@ -5,13 +5,13 @@ import { EndpointNames } from './endpoint-names.ts'
 import { HostClaims } from './host-claims.ts'
 import { ListenerTable } from './listener-table.ts'
 import { parseCount, parseNodeKey, type ClusterNode, type NodeStatus } from './node.ts'
-import { forgetFact, newRecord, setFact, type NodeRecord } from './node-record.ts'
+import { resetAttribute, createNodeRecord, setAttribute, type NodeRecord } from './node-record.ts'
 import { asRouteKey, type RouteKey } from './route-key.ts'
 import { MarkedEndpoints } from './marked-endpoints.ts'
 import { DisappearedEndpoints } from './disappeared-endpoints.ts'
 
 export interface ClusterTableConfig {
-  readonly disappearedMemoryMs: number
+  readonly disappearedTtlMs: number
   readonly disappearedEndpointsMax: number
   /**
    * How long a node is ejected after its relay session fails. Doubles with each consecutive
@@ -22,21 +22,21 @@ export interface ClusterTableConfig {
 }
 
 export const DEFAULT_CLUSTER_TABLE: ClusterTableConfig = {
-  disappearedMemoryMs: 2_000,
+  disappearedTtlMs: 2_000,
   disappearedEndpointsMax: 4_096,
   ejectMs: 1_000,
   ejectMaxMs: 30_000,
 }
 
 /** Dependencies that the caller injects into the table. */
-export interface ClusterTableSources {
+export interface ClusterTableDependencies {
   readonly random: Random
   /** Returns the number of in-flight requests and connections from the local node to a peer. */
   readonly inFlight: (nodeId: string) => number
 }
 
 /** Constraints on node selection. */
-export interface NodeSearch {
+export interface NodeConstraints {
   readonly triedNodes: ReadonlySet<string>
   /** Whether ejected nodes are excluded even when no other node is left. */
   readonly healthyOnly?: boolean
@@ -52,7 +52,7 @@ export interface ClusterTableWatcher {
   endpointChanged(routeKey: RouteKey, isServed: boolean): void
 }
 
-const NOTHING_TRIED: NodeSearch = { triedNodes: new Set() }
+const NO_CONSTRAINTS: NodeConstraints = { triedNodes: new Set() }
 
 const NO_NODES: ReadonlySet<ClusterNode> = new Set()
 
@@ -73,7 +73,7 @@ export class ClusterTable {
    */
   readonly ejections: OutlierEjection<string>
   /** Ejected (node, endpoint) pairs: the node's upstreams could not reach their service. */
-  private readonly declines: OutlierEjection<string>
+  private readonly serviceEjections: OutlierEjection<string>
   private readonly local: NodeRecord
   private readonly random: Random
   /** Returns the number of in-flight requests and connections from the local node to a peer. */
@@ -98,27 +98,27 @@ export class ClusterTable {
    * Maps each network service to the network whose tunnels carry its traffic. A network service has
    * no tunnels of its own.
    */
-  readonly networkOf = new Map<RouteKey, RouteKey>()
+  readonly networkByService = new Map<RouteKey, RouteKey>()
 
   constructor(
     localId: string,
-    { random, inFlight }: ClusterTableSources,
+    { random, inFlight }: ClusterTableDependencies,
     config = DEFAULT_CLUSTER_TABLE,
   ) {
     this.random = random
     this.inFlight = inFlight
     this.ejections = new OutlierEjection(config)
-    this.declines = new OutlierEjection(config)
-    const bounds = {
-      rememberMs: config.disappearedMemoryMs,
+    this.serviceEjections = new OutlierEjection(config)
+    const limits = {
+      ttlMs: config.disappearedTtlMs,
       endpointsMax: config.disappearedEndpointsMax,
     }
-    this.disappeared = new DisappearedEndpoints(bounds, (routeKey) => {
+    this.disappeared = new DisappearedEndpoints(limits, (routeKey) => {
       if (this.owners.has(routeKey)) return
       this.names.remove(routeKey)
-      this.listeners.forget(routeKey)
+      this.listeners.evict(routeKey)
     })
-    this.local = newRecord(localId, '')
+    this.local = createNodeRecord(localId, '')
     this.nodesById.set(localId, this.local)
   }
 
@@ -127,7 +127,7 @@ export class ClusterTable {
   }
 
   /** Sets the local node's advertised gossip address. Called once the gossip port is bound. */
-  settle(gossipAddress: string): void {
+  setLocalAddress(gossipAddress: string): void {
     this.local.gossipAddress = gossipAddress
   }
 
@@ -144,7 +144,7 @@ export class ClusterTable {
    * The number of reachable nodes that are not leaving, including the local node. Upstreams can
    * reconnect to these nodes.
    */
-  get stayingCount(): number {
+  get activeNodeCount(): number {
     let count = 0
     for (const { status, isLeaving, isWorker } of this.nodesById.values()) {
       if (status === 'reachable' && !isLeaving && !isWorker) count += 1
@@ -166,7 +166,7 @@ export class ClusterTable {
   /**
    * Returns the reachable nodes, including the local node, that have an upstream for the endpoint.
    */
-  servedBy(routeKey: RouteKey): readonly ClusterNode[] {
+  getServingNodes(routeKey: RouteKey): readonly ClusterNode[] {
     return [...(this.owners.get(routeKey) ?? [])].filter(({ status }) => status === 'reachable')
   }
 
@@ -174,23 +174,25 @@ export class ClusterTable {
    * Returns false only if the endpoint has upstreams and all of them are TCP or TLS passthrough.
    */
   mayServeHttp(routeKey: RouteKey): boolean {
-    const nodes = this.servedBy(routeKey)
-    const marks = [this.tcpEndpoints, this.tlsEndpoints]
-    const isMarked = ({ id }: ClusterNode): boolean => marks.some((mark) => mark.isAt(id, routeKey))
-    return nodes.length === 0 || !nodes.every(isMarked)
+    const nodes = this.getServingNodes(routeKey)
+    const nonHttpSets = [this.tcpEndpoints, this.tlsEndpoints]
+    const isNonHttp = ({ id }: ClusterNode): boolean =>
+      nonHttpSets.some((set) => set.hasOnNode(id, routeKey))
+    return nodes.length === 0 || !nodes.every(isNonHttp)
   }
 
   /** Returns a node's tunnel count according to the local table. */
-  tunnelCountOf({ endpoints }: ClusterNode): number {
+  countTunnels({ endpoints }: ClusterNode): number {
     let total = 0
-    for (const [routeKey, count] of endpoints) if (!this.networkOf.has(routeKey)) total += count
+    for (const [routeKey, count] of endpoints)
+      if (!this.networkByService.has(routeKey)) total += count
     return total
   }
 
   /** Returns the reachable peers that serve the endpoint. Never includes the local node. */
   candidates(routeKey: RouteKey): readonly ClusterNode[] {
     const owners = this.owners.get(routeKey)
-    return owners === undefined ? [] : [...owners].filter((node) => this.isOpen(node))
+    return owners === undefined ? [] : [...owners].filter((node) => this.isReachablePeer(node))
   }
 
   /**
@@ -205,28 +207,28 @@ export class ClusterTable {
   choose(
     routeKey: RouteKey,
     nowMs: number,
-    { triedNodes, healthyOnly = false }: NodeSearch = NOTHING_TRIED,
+    { triedNodes, healthyOnly = false }: NodeConstraints = NO_CONSTRAINTS,
   ): ClusterNode | undefined {
     const untried = this.candidates(routeKey).filter((node) => !triedNodes.has(node.id))
-    const sound = untried.filter((node) => this.isSound(node.id, routeKey, nowMs))
-    const able = sound.length > 0 || healthyOnly ? sound : untried
-    const staying = able.filter((node) => !node.isLeaving)
-    const candidates = nearest(staying.length > 0 ? staying : able)
+    const healthy = untried.filter((node) => this.isHealthy(node.id, routeKey, nowMs))
+    const eligible = healthy.length > 0 || healthyOnly ? healthy : untried
+    const active = eligible.filter((node) => !node.isLeaving)
+    const candidates = preferLocalWorkers(active.length > 0 ? active : eligible)
     if (candidates.length < 2) return candidates[0]
-    const first = this.draw(candidates, routeKey)
-    const second = this.draw(
+    const first = this.pickWeighted(candidates, routeKey)
+    const second = this.pickWeighted(
       candidates.filter((node) => node !== first),
       routeKey,
     )
-    return this.loadOf(second, routeKey) < this.loadOf(first, routeKey) ? second : first
+    return this.getLoad(second, routeKey) < this.getLoad(first, routeKey) ? second : first
   }
 
   /**
    * Records that the node's upstreams could not reach their service, so that other nodes are
    * temporarily preferred for this endpoint.
    */
-  serviceUnreachable(id: string, routeKey: RouteKey, nowMs: number): void {
-    this.declines.failed(declineKey(id, routeKey), nowMs)
+  recordServiceFailure(id: string, routeKey: RouteKey, nowMs: number): void {
+    this.serviceEjections.recordFailure(buildEjectionKey(id, routeKey), nowMs)
   }
 
   /**
@@ -235,22 +237,22 @@ export class ClusterTable {
    * ambiguous, and the lowercase label if nothing matches. `prefix` is the part of the route key
    * before the label.
    */
-  endpointOfLabel(prefix: string, label: string, nowMs: number): string | undefined {
+  resolveHostLabel(prefix: string, label: string, nowMs: number): string | undefined {
     const exact = asRouteKey(prefix + label)
     if (this.isKnown(exact, nowMs)) return label
     const lower = label.toLowerCase()
     if (lower !== label && this.isKnown(asRouteKey(prefix + lower), nowMs)) return lower
-    let found: RouteKey | undefined
-    for (const key of this.names.variantsOf(exact)) {
+    let match: RouteKey | undefined
+    for (const key of this.names.findVariants(exact)) {
       if (!key.startsWith(prefix) || !this.isKnown(key, nowMs)) continue
-      if (found !== undefined) return undefined
-      found = key
+      if (match !== undefined) return undefined
+      match = key
     }
-    return found === undefined ? lower : found.slice(prefix.length)
+    return match === undefined ? lower : match.slice(prefix.length)
   }
 
   /** Returns the endpoint whose listener claims the hostname. `name` must already be normalized. */
-  claimantOf(name: string): RouteKey | undefined {
+  findEndpointByHost(name: string): RouteKey | undefined {
     return this.hosts.find(name, (id) => this.nodesById.get(id)?.status === 'reachable')
   }
 
@@ -263,10 +265,10 @@ export class ClusterTable {
    * Returns the served endpoint IDs that differ from `label` only by case. `prefix` is the part of
    * the route key before the label.
    */
-  caseVariants(prefix: string, label: string): string[] {
+  findCaseVariants(prefix: string, label: string): string[] {
     const key = asRouteKey(prefix + label)
     const lower = asRouteKey(prefix + label.toLowerCase())
-    return [lower, ...this.names.variantsOf(key)]
+    return [lower, ...this.names.findVariants(key)]
       .filter((other) => other !== key && other.startsWith(prefix) && this.owners.has(other))
       .map((other) => other.slice(prefix.length))
   }
@@ -280,47 +282,47 @@ export class ClusterTable {
   }
 
   /** Adds a node that joined the cluster, replacing any earlier node with the same ID. */
-  joined(id: string, gossipAddress: string, nowMs: number): void {
+  addNode(id: string, gossipAddress: string, nowMs: number): void {
     if (id === this.local.id) return
-    this.expired(id, nowMs)
-    this.nodesById.set(id, newRecord(id, gossipAddress))
+    this.removeNode(id, nowMs)
+    this.nodesById.set(id, createNodeRecord(id, gossipAddress))
   }
 
   /**
    * Adds another worker of the local node, which accepts relay sessions on the socket at `path`.
    */
-  workerJoined(id: string, path: string): void {
-    this.nodesById.set(id, newRecord(id, path, true))
+  addWorker(id: string, path: string): void {
+    this.nodesById.set(id, createNodeRecord(id, path, true))
   }
 
-  reachable(id: string): void {
+  markReachable(id: string): void {
     const node = this.setStatus(id, 'reachable')
-    this.ejections.recovered(id)
-    for (const routeKey of node?.endpoints.keys() ?? []) this.tellOf(routeKey)
+    this.ejections.recordRecovery(id)
+    for (const routeKey of node?.endpoints.keys() ?? []) this.notifyEndpointChanged(routeKey)
   }
 
-  unreachable(id: string, nowMs: number): void {
+  markUnreachable(id: string, nowMs: number): void {
     const node = this.setStatus(id, 'unreachable')
-    for (const routeKey of node?.endpoints.keys() ?? []) this.noteIfDisappeared(routeKey, nowMs)
+    for (const routeKey of node?.endpoints.keys() ?? []) this.recordIfDisappeared(routeKey, nowMs)
   }
 
-  left(id: string, nowMs: number): void {
+  markLeft(id: string, nowMs: number): void {
     const node = this.setStatus(id, 'left')
     if (node !== undefined) this.clearEndpoints(node, nowMs)
   }
 
   /** Removes an expired node and its endpoints. */
-  expired(id: string, nowMs: number): void {
+  removeNode(id: string, nowMs: number): void {
     const node = this.nodesById.get(id)
     if (node === undefined || node === this.local) return
     this.clearEndpoints(node, nowMs)
     this.nodesById.delete(id)
-    this.ejections.recovered(id)
+    this.ejections.recordRecovery(id)
     for (const watcher of this.watchers) watcher.nodeForgotten?.(id)
   }
 
   /** Applies a gossip key that a node has set. Also called for the local node's keys. */
-  upserted(id: string, key: string, value: string, nowMs: number): void {
+  upsertKey(id: string, key: string, value: string, nowMs: number): void {
     const node = this.nodesById.get(id)
     if (node === undefined || node.status === 'left') return
     const parsed = parseNodeKey(key)
@@ -328,14 +330,14 @@ export class ClusterTable {
     else if (parsed.kind === 'host') this.hosts.set(id, parsed.host, asRouteKey(value))
     else if (parsed.kind === 'tls') this.tlsEndpoints.add(id, parsed.routeKey)
     else if (parsed.kind === 'tcp') this.tcpEndpoints.add(id, parsed.routeKey)
-    else if (parsed.kind === 'listener') this.listeners.upserted(id, parsed, value)
+    else if (parsed.kind === 'listener') this.listeners.upsert(id, parsed, value)
     else {
-      setFact(node, parsed.kind, value)
-      this.nodeChanged(node)
+      setAttribute(node, parsed.kind, value)
+      this.notifyNodeChanged(node)
     }
   }
 
-  deleted(id: string, key: string, nowMs: number): void {
+  deleteKey(id: string, key: string, nowMs: number): void {
     const node = this.nodesById.get(id)
     if (node === undefined) return
     const parsed = parseNodeKey(key)
@@ -343,38 +345,38 @@ export class ClusterTable {
     else if (parsed.kind === 'host') this.hosts.delete(id, parsed.host)
     else if (parsed.kind === 'tls') this.tlsEndpoints.delete(id, parsed.routeKey)
     else if (parsed.kind === 'tcp') this.tcpEndpoints.delete(id, parsed.routeKey)
-    else if (parsed.kind === 'listener') this.listeners.deleted(id, parsed)
-    else forgetFact(node, parsed.kind)
+    else if (parsed.kind === 'listener') this.listeners.delete(id, parsed)
+    else resetAttribute(node, parsed.kind)
   }
 
-  private isOpen(node: NodeRecord): boolean {
+  private isReachablePeer(node: NodeRecord): boolean {
     return node !== this.local && node.status === 'reachable'
   }
 
-  private isSound(id: string, routeKey: RouteKey, nowMs: number): boolean {
+  private isHealthy(id: string, routeKey: RouteKey, nowMs: number): boolean {
     if (this.ejections.isEjected(id, nowMs)) return false
-    return !this.declines.isEjected(declineKey(id, routeKey), nowMs)
+    return !this.serviceEjections.isEjected(buildEjectionKey(id, routeKey), nowMs)
   }
 
-  private draw(candidates: readonly ClusterNode[], routeKey: RouteKey): ClusterNode {
-    const total = candidates.reduce((sum, node) => sum + weightOf(node, routeKey), 0)
-    let at = this.random() * total
+  private pickWeighted(candidates: readonly ClusterNode[], routeKey: RouteKey): ClusterNode {
+    const total = candidates.reduce((sum, node) => sum + getWeight(node, routeKey), 0)
+    let remaining = this.random() * total
     for (const node of candidates) {
-      at -= weightOf(node, routeKey)
-      if (at < 0) return node
+      remaining -= getWeight(node, routeKey)
+      if (remaining < 0) return node
     }
     return candidates.at(-1) as ClusterNode
   }
 
-  private loadOf(node: ClusterNode, routeKey: RouteKey): number {
-    return (this.inFlight(node.id) + 1) / weightOf(node, routeKey)
+  private getLoad(node: ClusterNode, routeKey: RouteKey): number {
+    return (this.inFlight(node.id) + 1) / getWeight(node, routeKey)
   }
 
   private setStatus(id: string, status: NodeStatus): NodeRecord | undefined {
     const node = this.nodesById.get(id)
     if (node === undefined || node === this.local || node.status === 'left') return undefined
     node.status = status
-    this.nodeChanged(node)
+    this.notifyNodeChanged(node)
     return node
   }
 
@@ -384,30 +386,33 @@ export class ClusterTable {
       const owners = this.owners.get(routeKey) ?? new Set()
       this.owners.set(routeKey, owners.add(node))
       this.names.add(routeKey)
-      this.disappeared.appeared(routeKey)
-      this.tellOf(routeKey)
+      this.disappeared.remove(routeKey)
+      this.notifyEndpointChanged(routeKey)
     } else if (node.endpoints.delete(routeKey)) {
       const owners = this.owners.get(routeKey)
-      assert(owners?.delete(node) === true, 'the owners index must match the endpoints of each node')
+      assert(
+        owners?.delete(node) === true,
+        'the owners index must match the endpoints of each node',
+      )
       if (owners.size === 0) this.owners.delete(routeKey)
-      this.noteIfDisappeared(routeKey, nowMs)
+      this.recordIfDisappeared(routeKey, nowMs)
     }
-    this.listeners.changed(routeKey)
+    this.listeners.invalidate(routeKey)
   }
 
-  private noteIfDisappeared(routeKey: RouteKey, nowMs: number): void {
+  private recordIfDisappeared(routeKey: RouteKey, nowMs: number): void {
     if (this.isServed(routeKey)) return
-    this.disappeared.disappeared(routeKey, nowMs)
-    this.tellOf(routeKey)
+    this.disappeared.add(routeKey, nowMs)
+    this.notifyEndpointChanged(routeKey)
   }
 
-  private tellOf(routeKey: RouteKey): void {
+  private notifyEndpointChanged(routeKey: RouteKey): void {
     const isServed = this.isServed(routeKey)
     for (const watcher of this.watchers) watcher.endpointChanged?.(routeKey, isServed)
   }
 
-  private nodeChanged(node: ClusterNode): void {
-    this.listeners.nodesChanged()
+  private notifyNodeChanged(node: ClusterNode): void {
+    this.listeners.invalidateAll()
     for (const watcher of this.watchers) watcher.nodeChanged?.(node)
   }
 
@@ -427,19 +432,19 @@ export class ClusterTable {
     this.tlsEndpoints.clear(node.id)
     this.tcpEndpoints.clear(node.id)
     for (const routeKey of node.endpoints.keys()) this.setCount(node, routeKey, 0, nowMs)
-    this.listeners.cleared(node.id)
+    this.listeners.clearNode(node.id)
   }
 }
 
-function nearest(nodes: readonly ClusterNode[]): readonly ClusterNode[] {
+function preferLocalWorkers(nodes: readonly ClusterNode[]): readonly ClusterNode[] {
   const workers = nodes.filter(({ isWorker }) => isWorker)
   return workers.length > 0 ? workers : nodes
 }
 
-function declineKey(id: string, routeKey: RouteKey): string {
+function buildEjectionKey(id: string, routeKey: RouteKey): string {
   return `${id}\n${routeKey}`
 }
 
-function weightOf(node: ClusterNode, routeKey: RouteKey): number {
+function getWeight(node: ClusterNode, routeKey: RouteKey): number {
   return node.endpoints.get(routeKey) ?? 0
 }

@@ -3,21 +3,21 @@ import { DisappearedEndpoints } from './disappeared-endpoints.ts'
 import { asRouteKey } from './route-key.ts'
 
 test('DisappearedEndpoints: evicts entries by count and by age', () => {
-  const disappeared = new DisappearedEndpoints({ rememberMs: 1_000, endpointsMax: 3 })
-  for (let i = 0; i < 5; i++) disappeared.disappeared(asRouteKey(`e${i}`), i)
+  const disappeared = new DisappearedEndpoints({ ttlMs: 1_000, endpointsMax: 3 })
+  for (let i = 0; i < 5; i++) disappeared.add(asRouteKey(`e${i}`), i)
   expect(disappeared.size).toBe(3)
   expect(disappeared.has(asRouteKey('e1'), 4)).toBe(false)
   expect(disappeared.has(asRouteKey('e4'), 4)).toBe(true)
-  disappeared.disappeared(asRouteKey('late'), 5_000)
+  disappeared.add(asRouteKey('late'), 5_000)
   expect(disappeared.size).toBe(1)
 })
 
 test('DisappearedEndpoints: restarts the TTL when an endpoint disappears again', () => {
-  const disappeared = new DisappearedEndpoints({ rememberMs: 1_000, endpointsMax: 2 })
-  disappeared.disappeared(asRouteKey('a'), 0)
-  disappeared.disappeared(asRouteKey('b'), 100)
-  disappeared.disappeared(asRouteKey('a'), 900)
-  disappeared.disappeared(asRouteKey('c'), 950)
+  const disappeared = new DisappearedEndpoints({ ttlMs: 1_000, endpointsMax: 2 })
+  disappeared.add(asRouteKey('a'), 0)
+  disappeared.add(asRouteKey('b'), 100)
+  disappeared.add(asRouteKey('a'), 900)
+  disappeared.add(asRouteKey('c'), 950)
   expect(disappeared.has(asRouteKey('a'), 1_800)).toBe(true)
   expect(disappeared.has(asRouteKey('b'), 1_000)).toBe(false)
 })

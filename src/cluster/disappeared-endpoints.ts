@@ -1,9 +1,9 @@
 import { assert } from '../std/assert.ts'
 import type { RouteKey } from './route-key.ts'
 
-export interface DisappearedBounds {
+export interface DisappearedLimits {
   /** How long an endpoint is tracked after its last upstream disconnects. */
-  readonly rememberMs: number
+  readonly ttlMs: number
   readonly endpointsMax: number
 }
 
@@ -13,43 +13,43 @@ export interface DisappearedBounds {
  * other endpoints without upstreams do not wait.
  */
 export class DisappearedEndpoints {
-  private readonly bounds: DisappearedBounds
-  private readonly forgot: (routeKey: RouteKey) => void
+  private readonly limits: DisappearedLimits
+  private readonly onEvict: (routeKey: RouteKey) => void
   /** When each endpoint lost its last upstream, oldest first. */
   private readonly since = new Map<RouteKey, number>()
 
   /** `onEvict` is called for each endpoint that is evicted without having reappeared. */
-  constructor(bounds: DisappearedBounds, forgot: (routeKey: RouteKey) => void = () => {}) {
-    assert(bounds.endpointsMax > 0, 'endpointsMax must be positive')
-    this.bounds = bounds
-    this.forgot = forgot
+  constructor(limits: DisappearedLimits, onEvict: (routeKey: RouteKey) => void = () => {}) {
+    assert(limits.endpointsMax > 0, 'endpointsMax must be positive')
+    this.limits = limits
+    this.onEvict = onEvict
   }
 
   get size(): number {
     return this.since.size
   }
 
-  disappeared(routeKey: RouteKey, nowMs: number): void {
+  add(routeKey: RouteKey, nowMs: number): void {
     this.since.delete(routeKey)
     this.since.set(routeKey, nowMs)
-    this.dropOld(nowMs)
+    this.evict(nowMs)
   }
 
-  appeared(routeKey: RouteKey): void {
+  remove(routeKey: RouteKey): void {
     this.since.delete(routeKey)
   }
 
   has(routeKey: RouteKey, nowMs: number): boolean {
-    const since = this.since.get(routeKey)
-    return since !== undefined && nowMs - since <= this.bounds.rememberMs
+    const disappearedAtMs = this.since.get(routeKey)
+    return disappearedAtMs !== undefined && nowMs - disappearedAtMs <= this.limits.ttlMs
   }
 
-  private dropOld(nowMs: number): void {
-    for (const [routeKey, since] of this.since) {
-      const isOld = nowMs - since > this.bounds.rememberMs
-      if (!isOld && this.since.size <= this.bounds.endpointsMax) return
+  private evict(nowMs: number): void {
+    for (const [routeKey, disappearedAtMs] of this.since) {
+      const isExpired = nowMs - disappearedAtMs > this.limits.ttlMs
+      if (!isExpired && this.since.size <= this.limits.endpointsMax) return
       this.since.delete(routeKey)
-      this.forgot(routeKey)
+      this.onEvict(routeKey)
     }
   }
 }

@@ -23,7 +23,7 @@ export class EndpointNames {
   }
 
   /** Returns the indexed route keys that match `routeKey` case-insensitively. */
-  variantsOf(routeKey: RouteKey): Iterable<RouteKey> {
+  findVariants(routeKey: RouteKey): Iterable<RouteKey> {
     return this.byLowerCase.get(routeKey.toLowerCase()) ?? []
   }
 }

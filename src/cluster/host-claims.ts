@@ -37,10 +37,15 @@ export class HostClaims {
   find(name: string, isReachable: (nodeId: string) => boolean): RouteKey | undefined {
     if (this.byHost.size === 0) return undefined
     const claims = [...(findByHost(this.byHost, name) ?? [])]
-    return lowest(claims.filter(([nodeId]) => isReachable(nodeId))) ?? lowest(claims)
+    return (
+      findLowestRouteKey(claims.filter(([nodeId]) => isReachable(nodeId))) ??
+      findLowestRouteKey(claims)
+    )
   }
 }
 
-function lowest(claims: readonly (readonly [string, RouteKey])[]): RouteKey | undefined {
+function findLowestRouteKey(
+  claims: readonly (readonly [string, RouteKey])[],
+): RouteKey | undefined {
   return claims.map(([, routeKey]) => routeKey).toSorted()[0]
 }

@@ -1,18 +1,18 @@
 import { expect, test } from 'vitest'
 import { seededRandom } from '../std/prng.ts'
-import { chooseListener, sharesOf } from './listener-choice.ts'
+import { chooseListener, computeTrafficFractions } from './listener-choice.ts'
 import type { ListenerTarget } from './listener-table.ts'
-import { PLAIN_TRAITS, type ListenerTraits } from './listener-traits.ts'
-import { hashText } from './rendezvous.ts'
+import { DEFAULT_TRAITS, type ListenerTraits } from './listener-traits.ts'
+import { hashString } from './rendezvous.ts'
 
-const KEYS = Array.from({ length: 10_000 }, (_, i) => hashText(`10.0.${i >> 8}.${i & 255}`))
+const KEYS = Array.from({ length: 10_000 }, (_, i) => hashString(`10.0.${i >> 8}.${i & 255}`))
 
 const RANDOM = seededRandom(1)
 
 const isUsable = (): boolean => true
 
 function listener(id: string, traits: Partial<ListenerTraits> = {}): ListenerTarget {
-  return { ...PLAIN_TRAITS, ...traits, id, hash: hashText(id), nodes: [] }
+  return { ...DEFAULT_TRAITS, ...traits, id, hash: hashString(id), nodes: [] }
 }
 
 const FIVE = ['a', 'b', 'c', 'd', 'e'].map((digit) => listener(digit.repeat(32)))
@@ -69,7 +69,7 @@ test('computeTrafficFractions: matches how often chooseListener selects each lis
   ]
   for (const targets of cases) {
     const counts = drawn(targets, 10_000)
-    for (const [i, share] of sharesOf(targets).entries()) {
+    for (const [i, share] of computeTrafficFractions(targets).entries()) {
       const { id } = targets[i] as ListenerTarget
       expect(Math.abs((counts.get(id) ?? 0) / 10_000 - share)).toBeLessThan(0.02)
     }

@@ -1,8 +1,8 @@
 import type { Random } from '../std/prng.ts'
 import type { ListenerTarget } from './listener-table.ts'
-import { scoreOf, unitOf } from './rendezvous.ts'
+import { computeScore, hashToUnitInterval } from './rendezvous.ts'
 
-export interface ListenerSearch {
+export interface ListenerCriteria {
   /** The hash of the request's session affinity key, or undefined if any listener will do. */
   readonly keyHash: number | undefined
   readonly isUsable: (target: ListenerTarget) => boolean
@@ -15,7 +15,7 @@ export interface ListenerSearch {
  */
 export function chooseListener(
   targets: readonly ListenerTarget[],
-  { keyHash, isUsable }: ListenerSearch,
+  { keyHash, isUsable }: ListenerCriteria,
   random: Random,
 ): ListenerTarget | undefined {
   let best: ListenerTarget | undefined
@@ -23,10 +23,11 @@ export function chooseListener(
   let bestScore = 0
   for (const target of targets) {
     const { weight, hash } = target
-    const rank = rankOf(target)
+    const rank = getRank(target)
     if (rank > bestRank || !isUsable(target)) continue
-    const unit = keyHash === undefined ? random() || Number.MIN_VALUE : unitOf(keyHash, hash)
-    const score = scoreOf(unit, weight || 1)
+    const unit =
+      keyHash === undefined ? random() || Number.MIN_VALUE : hashToUnitInterval(keyHash, hash)
+    const score = computeScore(unit, weight || 1)
     if (rank === bestRank && score <= bestScore) continue
     best = target
     bestRank = rank
@@ -39,9 +40,9 @@ export function chooseListener(
  * Returns, for each target in order, the fraction (0 to 1) of requests without an affinity key that
  * chooseListener sends to it.
  */
-export function sharesOf(targets: readonly ListenerTarget[]): readonly number[] {
-  const best = Math.min(...targets.map(rankOf))
-  const weights = targets.map((target) => (rankOf(target) === best ? target.weight || 1 : 0))
+export function computeTrafficFractions(targets: readonly ListenerTarget[]): readonly number[] {
+  const bestRank = Math.min(...targets.map(getRank))
+  const weights = targets.map((target) => (getRank(target) === bestRank ? target.weight || 1 : 0))
   const sum = weights.reduce((total, weight) => total + weight, 0)
   return weights.map((weight) => weight / sum)
 }
@@ -49,6 +50,6 @@ export function sharesOf(targets: readonly ListenerTarget[]): readonly number[] 
 /** Sorts after every priority. */
 const LAST_RANK = Number.MAX_SAFE_INTEGER
 
-function rankOf({ weight, priority }: ListenerTarget): number {
+function getRank({ weight, priority }: ListenerTarget): number {
   return weight === 0 ? LAST_RANK : priority
 }

@@ -1,6 +1,11 @@
-import { asksForMore, type ListenerTraits, parseTraits, PLAIN_TRAITS } from './listener-traits.ts'
-import type { ClusterNode, ListenerName } from './node.ts'
-import { hashText } from './rendezvous.ts'
+import {
+  hasRoutingOptions,
+  type ListenerTraits,
+  parseTraits,
+  DEFAULT_TRAITS,
+} from './listener-traits.ts'
+import type { ClusterNode, ListenerRef } from './node.ts'
+import { hashString } from './rendezvous.ts'
 import type { RouteKey } from './route-key.ts'
 
 /** A listener that requests can be sent to. */
@@ -28,7 +33,7 @@ export interface EndpointListeners {
   readonly isNetwork: boolean
 }
 
-interface Endpoint {
+interface EndpointState {
   /** The listeners that each node advertises, by node ID and then listener ID. */
   readonly byNode: Map<string, Map<string, ListenerTraits>>
   /** Cached view, built lazily from `byNode` and the node states. */
@@ -38,7 +43,7 @@ interface Endpoint {
 }
 
 /** The node lookups that ListenerTable needs. */
-export interface NodeSource {
+export interface NodeLookup {
   node(id: string): ClusterNode | undefined
   /** Returns the nodes that have upstreams for the endpoint, regardless of node status. */
   owners(routeKey: RouteKey): Iterable<ClusterNode>
@@ -54,11 +59,11 @@ export interface NodeSource {
  *     targets: a on n1 and n2, b on n1
  */
 export class ListenerTable {
-  private readonly nodes: NodeSource
-  private readonly endpoints = new Map<RouteKey, Endpoint>()
+  private readonly nodes: NodeLookup
+  private readonly endpoints = new Map<RouteKey, EndpointState>()
   private readonly watchers: ((routeKey: RouteKey) => void)[] = []
 
-  constructor(nodes: NodeSource) {
+  constructor(nodes: NodeLookup) {
     this.nodes = nodes
   }
 
@@ -78,23 +83,23 @@ export class ListenerTable {
   }
 
   /** Returns the endpoint's listeners, or undefined if its upstreams are interchangeable. */
-  of(routeKey: RouteKey): EndpointListeners | undefined {
+  get(routeKey: RouteKey): EndpointListeners | undefined {
     const endpoint = this.endpoints.get(routeKey)
     if (endpoint === undefined) return undefined
-    endpoint.view ??= this.viewOf(routeKey, endpoint)
+    endpoint.view ??= this.buildView(routeKey, endpoint)
     return endpoint.view
   }
 
   /** Whether a listener on another node has routing options that affect the whole endpoint. */
-  othersAskForMore(routeKey: RouteKey, ownNodeId: string): boolean {
+  hasRemoteRoutingOptions(routeKey: RouteKey, localNodeId: string): boolean {
     for (const [nodeId, listeners] of this.endpoints.get(routeKey)?.byNode ?? []) {
-      if (nodeId !== ownNodeId && [...listeners.values()].some(asksForMore)) return true
+      if (nodeId !== localNodeId && [...listeners.values()].some(hasRoutingOptions)) return true
     }
     return false
   }
 
-  upserted(nodeId: string, { routeKey, listenerId }: ListenerName, value: string): void {
-    const endpoint = this.endpoints.get(routeKey) ?? newEndpoint()
+  upsert(nodeId: string, { routeKey, listenerId }: ListenerRef, value: string): void {
+    const endpoint = this.endpoints.get(routeKey) ?? createEndpointState()
     this.endpoints.set(routeKey, endpoint)
     const listeners = endpoint.byNode.get(nodeId) ?? new Map<string, ListenerTraits>()
     const traits = parseTraits(value)
@@ -104,30 +109,30 @@ export class ListenerTable {
     for (const watcher of this.watchers) watcher(routeKey)
   }
 
-  deleted(nodeId: string, { routeKey, listenerId }: ListenerName): void {
+  delete(nodeId: string, { routeKey, listenerId }: ListenerRef): void {
     const listeners = this.endpoints.get(routeKey)?.byNode.get(nodeId)
     if (listeners?.delete(listenerId) !== true) return
     if (listeners.size === 0) this.endpoints.get(routeKey)?.byNode.delete(nodeId)
-    this.changed(routeKey)
+    this.invalidate(routeKey)
     for (const watcher of this.watchers) watcher(routeKey)
   }
 
   /** Removes all listeners of a node. */
-  cleared(nodeId: string): void {
+  clearNode(nodeId: string): void {
     for (const [routeKey, { byNode }] of this.endpoints) {
-      if (byNode.delete(nodeId)) this.changed(routeKey)
+      if (byNode.delete(nodeId)) this.invalidate(routeKey)
     }
   }
 
   /** Invalidates all cached views. Called when a node's state changes. */
-  nodesChanged(): void {
+  invalidateAll(): void {
     for (const endpoint of this.endpoints.values()) endpoint.view = undefined
   }
 
   /**
    * Invalidates the endpoint's cached view. Called when its listeners or upstream counts change.
    */
-  changed(routeKey: RouteKey): void {
+  invalidate(routeKey: RouteKey): void {
     const endpoint = this.endpoints.get(routeKey)
     if (endpoint === undefined) return
     endpoint.view = undefined
@@ -138,28 +143,29 @@ export class ListenerTable {
   }
 
   /** Drops the entry of an endpoint that has had no upstreams for a while. */
-  forget(routeKey: RouteKey): void {
+  evict(routeKey: RouteKey): void {
     if (this.endpoints.get(routeKey)?.byNode.size === 0) this.endpoints.delete(routeKey)
   }
 
-  private viewOf(routeKey: RouteKey, { byNode, affinity }: Endpoint): EndpointListeners {
-    const found = new Map<string, ListenerTarget & { readonly nodes: ClusterNode[] }>()
+  private buildView(routeKey: RouteKey, { byNode, affinity }: EndpointState): EndpointListeners {
+    const targetsById = new Map<string, ListenerTarget & { readonly nodes: ClusterNode[] }>()
     for (const [nodeId, listeners] of byNode) {
       const node = this.nodes.node(nodeId)
       if (node?.status !== 'reachable') continue
       for (const [id, traits] of listeners) {
-        const known = found.get(id)
-        if (known === undefined) found.set(id, { ...traits, id, hash: hashText(id), nodes: [node] })
-        else known.nodes.push(node)
+        const existing = targetsById.get(id)
+        if (existing === undefined)
+          targetsById.set(id, { ...traits, id, hash: hashString(id), nodes: [node] })
+        else existing.nodes.push(node)
       }
     }
-    const named = [...found.values()].toSorted((a, b) => (a.id < b.id ? -1 : 1))
-    const targets = [...named, ...this.unnamed(routeKey, byNode)]
+    const named = [...targetsById.values()].toSorted((a, b) => (a.id < b.id ? -1 : 1))
+    const targets = [...named, ...this.buildAggregateTargets(routeKey, byNode)]
     const [first] = targets
     return {
       targets,
       affinity: targets.length === 0 ? affinity : (named.find(hasAffinity)?.affinity ?? ''),
-      isUniform: targets.every((target) => isLike(target, first ?? target)),
+      isUniform: targets.every((target) => hasSameWeightAndPriority(target, first ?? target)),
       isNetwork: named.some(({ isNetwork }) => isNetwork === true),
     }
   }
@@ -168,19 +174,19 @@ export class ListenerTable {
    * Yields one aggregate target for each node that does not advertise individual listeners, either
    * because it runs an older release or because it has not done so yet.
    */
-  private *unnamed(
+  private *buildAggregateTargets(
     routeKey: RouteKey,
     byNode: ReadonlyMap<string, unknown>,
   ): Generator<ListenerTarget> {
     for (const node of this.nodes.owners(routeKey)) {
       if (byNode.has(node.id) || node.status !== 'reachable') continue
-      const weight = PLAIN_TRAITS.weight * (node.endpoints.get(routeKey) ?? 0)
-      yield { ...PLAIN_TRAITS, weight, id: '', hash: hashText(node.id), nodes: [node] }
+      const weight = DEFAULT_TRAITS.weight * (node.endpoints.get(routeKey) ?? 0)
+      yield { ...DEFAULT_TRAITS, weight, id: '', hash: hashString(node.id), nodes: [node] }
     }
   }
 }
 
-function newEndpoint(): Endpoint {
+function createEndpointState(): EndpointState {
   return { byNode: new Map(), view: undefined, affinity: '' }
 }
 
@@ -188,12 +194,12 @@ function hasAffinity({ affinity }: ListenerTraits): boolean {
   return affinity !== ''
 }
 
-function isLike(a: ListenerTarget, b: ListenerTarget): boolean {
-  return a.priority === b.priority && weightOfOne(a) === weightOfOne(b)
+function hasSameWeightAndPriority(a: ListenerTarget, b: ListenerTarget): boolean {
+  return a.priority === b.priority && getWeightPerUpstream(a) === getWeightPerUpstream(b)
 }
 
-function weightOfOne({ id, weight }: ListenerTarget): number {
-  return id === '' ? PLAIN_TRAITS.weight : weight
+function getWeightPerUpstream({ id, weight }: ListenerTarget): number {
+  return id === '' ? DEFAULT_TRAITS.weight : weight
 }
 
 function isEmpty(items: Iterable<unknown>): boolean {

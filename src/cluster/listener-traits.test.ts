@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { formatTraits, parseTraits, PLAIN_TRAITS } from './listener-traits.ts'
+import { formatTraits, parseTraits, DEFAULT_TRAITS } from './listener-traits.ts'
 
 const words = fc.string({ unit: 'grapheme', maxLength: 20 })
 const traits = fc.record({
@@ -22,10 +22,10 @@ test('parseTraits: round-trips the output of formatTraits, except labels that do
       for (const [name, value] of read.labels) expect(written.labels.get(name)).toBe(value)
     }),
   )
-  expect(parseTraits(formatTraits(PLAIN_TRAITS))).toEqual(PLAIN_TRAITS)
+  expect(parseTraits(formatTraits(DEFAULT_TRAITS))).toEqual(DEFAULT_TRAITS)
 })
 
 test('parseTraits: ignores malformed and unknown fields', () => {
-  expect(parseTraits('')).toEqual(PLAIN_TRAITS)
-  expect(parseTraits('weight=101&priority=x&affinity=%&later=1')).toEqual(PLAIN_TRAITS)
+  expect(parseTraits('')).toEqual(DEFAULT_TRAITS)
+  expect(parseTraits('weight=101&priority=x&affinity=%&later=1')).toEqual(DEFAULT_TRAITS)
 })

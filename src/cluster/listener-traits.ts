@@ -22,7 +22,7 @@ export const PRIORITY_MAX = 100
 
 const NO_LABELS: ReadonlyMap<string, string> = new Map()
 
-export const PLAIN_TRAITS: ListenerTraits = {
+export const DEFAULT_TRAITS: ListenerTraits = {
   weight: WEIGHT_MAX,
   priority: 1,
   affinity: '',
@@ -30,14 +30,19 @@ export const PLAIN_TRAITS: ListenerTraits = {
 }
 
 /** Whether the listener has non-default options that affect routing for its whole endpoint. */
-export function asksForMore({ weight, priority, affinity, isNetwork }: ListenerTraits): boolean {
+export function hasRoutingOptions({
+  weight,
+  priority,
+  affinity,
+  isNetwork,
+}: ListenerTraits): boolean {
   if (isNetwork === true) return true
-  return weight !== PLAIN_TRAITS.weight || priority !== PLAIN_TRAITS.priority || affinity !== ''
+  return weight !== DEFAULT_TRAITS.weight || priority !== DEFAULT_TRAITS.priority || affinity !== ''
 }
 
 /** The maximum length of a gossip value (see gossip/config.ts). */
 const CHARACTERS_MAX = 256
-const NETWORK = 'network=1'
+const NETWORK_FIELD = 'network=1'
 const LABEL_PREFIX = 'label.'
 
 /**
@@ -47,9 +52,9 @@ const LABEL_PREFIX = 'label.'
 export function formatTraits(traits: ListenerTraits): string {
   const { weight, priority, affinity, labels } = traits
   let text = `weight=${weight}`
-  if (priority !== PLAIN_TRAITS.priority) text += `&priority=${priority}`
+  if (priority !== DEFAULT_TRAITS.priority) text += `&priority=${priority}`
   if (affinity !== '') text += `&affinity=${encodeURIComponent(affinity)}`
-  if (traits.isNetwork === true) text += `&${NETWORK}`
+  if (traits.isNetwork === true) text += `&${NETWORK_FIELD}`
   for (const [name, value] of labels) {
     const label = `&${LABEL_PREFIX}${name}=${encodeURIComponent(value)}`
     if (text.length + label.length <= CHARACTERS_MAX) text += label
@@ -58,34 +63,34 @@ export function formatTraits(traits: ListenerTraits): string {
 }
 
 /** Whether these labels fit in a gossip value together with any weight and priority. */
-export function hasRoomFor(labels: ReadonlyMap<string, string>): boolean {
+export function labelsFitInGossip(labels: ReadonlyMap<string, string>): boolean {
   const text = formatTraits({ weight: WEIGHT_MAX, priority: PRIORITY_MAX, affinity: '', labels })
   return parseTraits(text).labels.size === labels.size
 }
 
 /** Parses a gossip value. Ignores malformed fields and unknown fields from newer releases. */
 export function parseTraits(text: string): ListenerTraits {
-  let { weight, priority, affinity } = PLAIN_TRAITS
+  let { weight, priority, affinity } = DEFAULT_TRAITS
   const labels = new Map<string, string>()
-  const members = text.split('&')
-  for (const member of members) {
-    const at = member.indexOf('=')
-    const name = member.slice(0, at)
-    const value = decoded(member.slice(at + 1))
-    if (name === 'weight') weight = numberOf(value, WEIGHT_MAX) ?? weight
-    else if (name === 'priority') priority = numberOf(value, PRIORITY_MAX) ?? priority
+  const fields = text.split('&')
+  for (const field of fields) {
+    const separatorIndex = field.indexOf('=')
+    const name = field.slice(0, separatorIndex)
+    const value = decodeOrEmpty(field.slice(separatorIndex + 1))
+    if (name === 'weight') weight = parseBoundedInteger(value, WEIGHT_MAX) ?? weight
+    else if (name === 'priority') priority = parseBoundedInteger(value, PRIORITY_MAX) ?? priority
     else if (name === 'affinity') affinity = value
     else if (name.startsWith(LABEL_PREFIX)) labels.set(name.slice(LABEL_PREFIX.length), value)
   }
   const traits = { weight, priority, affinity, labels: labels.size > 0 ? labels : NO_LABELS }
-  return members.includes(NETWORK) ? { ...traits, isNetwork: true } : traits
+  return fields.includes(NETWORK_FIELD) ? { ...traits, isNetwork: true } : traits
 }
 
-function numberOf(text: string, most: number): number | undefined {
-  return /^\d{1,3}$/.test(text) && Number(text) <= most ? Number(text) : undefined
+function parseBoundedInteger(text: string, max: number): number | undefined {
+  return /^\d{1,3}$/.test(text) && Number(text) <= max ? Number(text) : undefined
 }
 
-function decoded(text: string): string {
+function decodeOrEmpty(text: string): string {
   try {
     return decodeURIComponent(text)
   } catch {

@@ -18,7 +18,7 @@ export class MarkedEndpoints {
     return this.nodes.has(routeKey)
   }
 
-  isAt(nodeId: string, routeKey: RouteKey): boolean {
+  hasOnNode(nodeId: string, routeKey: RouteKey): boolean {
     return this.nodes.get(routeKey)?.has(nodeId) === true
   }
 

@@ -22,7 +22,7 @@ export interface NodeRecord extends ClusterNode {
   relayVersion: number
   features: ReadonlySet<string>
   /** The raw values of the two gossip keys that are merged into `features`. */
-  readonly announced: Record<FeaturesKind, string>
+  readonly rawFeatures: Record<FeaturesKind, string>
   isLeaving: boolean
   records: string
   laterRecords: string
@@ -31,7 +31,7 @@ export interface NodeRecord extends ClusterNode {
 }
 
 /** Creates the record of a node that has not advertised any keys yet. */
-export function newRecord(id: string, gossipAddress: string, isWorker = false): NodeRecord {
+export function createNodeRecord(id: string, gossipAddress: string, isWorker = false): NodeRecord {
   return {
     id,
     isWorker,
@@ -42,7 +42,7 @@ export function newRecord(id: string, gossipAddress: string, isWorker = false): 
     adminTls: false,
     relayVersion: FIRST_RELAY_VERSION,
     features: NO_FEATURES,
-    announced: { features: '', 'later-features': '' },
+    rawFeatures: { features: '', 'later-features': '' },
     isLeaving: false,
     records: '',
     laterRecords: '',
@@ -52,7 +52,7 @@ export function newRecord(id: string, gossipAddress: string, isWorker = false): 
 }
 
 /** Updates the node attribute that corresponds to a gossip key. */
-export function setFact(node: NodeRecord, kind: NodeKey['kind'], value: string): void {
+export function setAttribute(node: NodeRecord, kind: NodeKey['kind'], value: string): void {
   if (kind === 'proxy-address') node.proxyAddress = value
   else if (kind === 'admin-address') node.adminAddress = value
   else if (kind === 'admin-tls') node.adminTls = value === 'true'
@@ -65,13 +65,13 @@ export function setFact(node: NodeRecord, kind: NodeKey['kind'], value: string):
 }
 
 /** Resets a node attribute after its gossip key was deleted. */
-export function forgetFact(node: NodeRecord, kind: NodeKey['kind']): void {
+export function resetAttribute(node: NodeRecord, kind: NodeKey['kind']): void {
   if (kind === 'relay-version') node.relayVersion = FIRST_RELAY_VERSION
   else if (kind === 'features' || kind === 'later-features') setFeatures(node, kind, '')
 }
 
 function setFeatures(node: NodeRecord, kind: FeaturesKind, value: string): void {
-  node.announced[kind] = value
-  const { features: first, 'later-features': later } = node.announced
+  node.rawFeatures[kind] = value
+  const { features: first, 'later-features': later } = node.rawFeatures
   node.features = new Set([...parseFeatures(first), ...parseFeatures(later)])
 }

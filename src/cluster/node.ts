@@ -61,12 +61,12 @@ export function tcpKey(routeKey: RouteKey): string {
  * Returns the gossip key for a listener whose endpoint uses session affinity or routing rules. Its
  * value holds the listener's routing options (see listener-traits.ts).
  */
-export function listenerKey({ routeKey, listenerId }: ListenerName): string {
+export function listenerKey({ routeKey, listenerId }: ListenerRef): string {
   return `${LISTENER_PREFIX}${listenerId}:${routeKey}`
 }
 
 /** Identifies one listener of an endpoint. */
-export interface ListenerName {
+export interface ListenerRef {
   readonly routeKey: RouteKey
   readonly listenerId: string
 }
@@ -111,7 +111,7 @@ export interface ClusterNode {
  * Returns the status shown to operators. A node that became unreachable after announcing its
  * shutdown is reported as `left`, not as failed.
  */
-export function reportedStatus({ status, isLeaving }: ClusterNode): NodeStatus {
+export function getReportedStatus({ status, isLeaving }: ClusterNode): NodeStatus {
   return status === 'unreachable' && isLeaving ? 'left' : status
 }
 
@@ -134,7 +134,7 @@ type KeyKind = (typeof KINDS)[keyof typeof KINDS]
 export type NodeKey =
   | { readonly kind: 'endpoint' | 'tls' | 'tcp'; readonly routeKey: RouteKey }
   | { readonly kind: 'host'; readonly host: string }
-  | ({ readonly kind: 'listener' } & ListenerName)
+  | ({ readonly kind: 'listener' } & ListenerRef)
   | { readonly kind: KeyKind | 'unknown' }
 
 export function parseNodeKey(key: string): NodeKey {

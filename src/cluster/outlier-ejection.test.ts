@@ -14,9 +14,9 @@ test('OutlierEjection: doubles the ejection duration with each consecutive failu
   const ejections = new OutlierEjection<string>(TIMES)
   const durations: number[] = []
   for (let nowMs = 0, i = 0; i < 7; i++) {
-    ejections.failed('n2', nowMs)
+    ejections.recordFailure('n2', nowMs)
     // A failure during the ejection changes nothing.
-    ejections.failed('n2', nowMs + 1)
+    ejections.recordFailure('n2', nowMs + 1)
     durations.push(lasts(ejections, nowMs))
     nowMs += lasts(ejections, nowMs) * 1_000
   }
@@ -26,12 +26,12 @@ test('OutlierEjection: doubles the ejection duration with each consecutive failu
 
 test('OutlierEjection: resets the failure count on recovery or after 30 seconds without a failure', () => {
   const ejections = new OutlierEjection<string>(TIMES)
-  ejections.failed('n2', 0)
-  ejections.failed('n2', 1_000)
-  ejections.recovered('n2')
+  ejections.recordFailure('n2', 0)
+  ejections.recordFailure('n2', 1_000)
+  ejections.recordRecovery('n2')
   expect(lasts(ejections, 1_000)).toBe(0)
-  ejections.failed('n2', 2_000)
+  ejections.recordFailure('n2', 2_000)
   expect(lasts(ejections, 2_000)).toBe(1)
-  ejections.failed('n2', 33_000)
+  ejections.recordFailure('n2', 33_000)
   expect(lasts(ejections, 33_000)).toBe(1)
 })

@@ -1,24 +1,24 @@
-import { growingMs } from '../std/backoff.ts'
+import { exponentialDelayMs } from '../std/backoff.ts'
 
-export interface EjectionTimes {
+export interface EjectionConfig {
   /** The ejection duration after the first failure. */
   readonly ejectMs: number
   readonly ejectMaxMs: number
 }
 
 /** A key's failure count resets this long after its last ejection ended. */
-const FORGET_MS = 30_000
+const RESET_AFTER_MS = 30_000
 
 /**
  * Temporarily ejects keys that failed, so that the caller can prefer others. The ejection duration
  * doubles with each consecutive failure.
  */
 export class OutlierEjection<Key> {
-  private readonly times: EjectionTimes
+  private readonly config: EjectionConfig
   private readonly records = new Map<Key, { until: number; failures: number }>()
 
-  constructor(times: EjectionTimes) {
-    this.times = times
+  constructor(config: EjectionConfig) {
+    this.config = config
   }
 
   /** Whether no key has failed recently. */
@@ -26,19 +26,19 @@ export class OutlierEjection<Key> {
     return this.records.size === 0
   }
 
-  failed(key: Key, nowMs: number): void {
+  recordFailure(key: Key, nowMs: number): void {
     for (const [other, { until }] of this.records) {
-      if (until + FORGET_MS <= nowMs) this.records.delete(other)
+      if (until + RESET_AFTER_MS <= nowMs) this.records.delete(other)
     }
     const { failures, until } = this.records.get(key) ?? { failures: 0, until: nowMs }
     // An ejected key can still be used as a last resort. Failures then do not extend the ejection.
     if (nowMs < until) return
-    const { ejectMs, ejectMaxMs } = this.times
-    const durationMs = growingMs(failures, { minMs: ejectMs, maxMs: ejectMaxMs })
+    const { ejectMs, ejectMaxMs } = this.config
+    const durationMs = exponentialDelayMs(failures, { minMs: ejectMs, maxMs: ejectMaxMs })
     this.records.set(key, { until: nowMs + durationMs, failures: failures + 1 })
   }
 
-  recovered(key: Key): void {
+  recordRecovery(key: Key): void {
     this.records.delete(key)
   }
 

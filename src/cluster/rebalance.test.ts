@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { upstreamsToHandOver, upstreamsToLend, upstreamsToShed } from './rebalance.ts'
+import { upstreamsToHandOver, upstreamsToDonate, upstreamsToShed } from './rebalance.ts'
 
 const CONFIG = { threshold: 0.2, shedRate: 0.05, minConns: 50 }
 
@@ -32,14 +32,14 @@ test('upstreamsToDonate: the requesting node ends up with at least as many upstr
   const counts = fc.array(fc.nat(10_000), { minLength: 1, maxLength: 50 })
   fc.assert(
     fc.property(counts, fc.nat(10_000), (others, seeker) => {
-      const lent = others.map((local) => upstreamsToLend(local, seeker, others.length + 1))
+      const lent = others.map((local) => upstreamsToDonate(local, seeker, others.length + 1))
       const left = others.map((local, i) => local - (lent[i] as number))
       const all = lent.reduce((sum, count) => sum + count, seeker)
       expect(all).toBeGreaterThanOrEqual(Math.min(...left))
     }),
   )
-  expect(upstreamsToLend(43, 41, 3)).toBe(1)
-  expect(upstreamsToLend(41, 41, 3)).toBe(0)
+  expect(upstreamsToDonate(43, 41, 3)).toBe(1)
+  expect(upstreamsToDonate(41, 41, 3)).toBe(0)
 })
 
 test.each([

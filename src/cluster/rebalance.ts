@@ -26,7 +26,7 @@ export function upstreamsToShed(
   others: readonly number[],
   config: RebalanceConfig,
 ): number {
-  return excessOf(local, averageOf([local, ...others]), config)
+  return computeExcess(local, computeAverage([local, ...others]), config)
 }
 
 /**
@@ -40,16 +40,16 @@ export function upstreamsToHandOver(
   others: readonly number[],
   config: RebalanceConfig,
 ): number[] {
-  const local = averageOf(workers) * workers.length
-  const average = Math.max(local, averageOf([local, ...others])) / workers.length
-  return workers.map((count) => excessOf(count, average, config))
+  const local = computeAverage(workers) * workers.length
+  const average = Math.max(local, computeAverage([local, ...others])) / workers.length
+  return workers.map((count) => computeExcess(count, average, config))
 }
 
-function averageOf(counts: readonly number[]): number {
+function computeAverage(counts: readonly number[]): number {
   return counts.reduce((sum, count) => sum + count, 0) / counts.length
 }
 
-function excessOf(
+function computeExcess(
   local: number,
   average: number,
   { threshold, shedRate, minConns }: RebalanceConfig,
@@ -65,6 +65,6 @@ function excessOf(
  * underloaded node has at least as many as the least loaded of them. A least-connections load
  * balancer then sends new connections to other nodes as well.
  */
-export function upstreamsToLend(local: number, seeker: number, nodeCount: number): number {
-  return Math.max(0, Math.ceil((local - seeker) / nodeCount))
+export function upstreamsToDonate(local: number, requester: number, nodeCount: number): number {
+  return Math.max(0, Math.ceil((local - requester) / nodeCount))
 }

@@ -7,19 +7,19 @@
  * The target with the highest score gets the key. Passing a random `u` instead of the hash gives
  * weighted random selection.
  */
-export function scoreOf(u: number, weight: number): number {
+export function computeScore(u: number, weight: number): number {
   return -weight / Math.log(u)
 }
 
 const RANGE = 2 ** 32
 
 /** Maps a pair of hashes to a uniformly distributed number in (0, 1). */
-export function unitOf(keyHash: number, targetHash: number): number {
+export function hashToUnitInterval(keyHash: number, targetHash: number): number {
   return ((mix(keyHash ^ Math.imul(targetHash, 0x9e3779b1)) >>> 0) + 0.5) / RANGE
 }
 
 /** Returns a 32-bit hash of a string: FNV-1a followed by the MurmurHash3 finalizer. */
-export function hashText(text: string): number {
+export function hashString(text: string): number {
   let hash = 0x811c9dc5
   for (let i = 0; i < text.length; i++) {
     hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)

@@ -3,7 +3,7 @@ import { parseDuration } from '../std/duration.ts'
 import { flagHelp } from './describe/flag-help.ts'
 import { jsonSchema } from './describe/json-schema.ts'
 import { bytes, duration, flag, integer } from './schema/number-fields.ts'
-import { referencePage } from '../../scripts/docs/reference-page.ts'
+import { renderReferencePage } from '../../scripts/docs/reference-page.ts'
 import { items, list, section } from './schema/section.ts'
 import { address, choice, secret, text } from './schema/text-fields.ts'
 
@@ -72,7 +72,7 @@ Upstream
 })
 
 test('the reference page has a table for each section, and for the items of a list', () => {
-  const page = referencePage(root, 'Server configuration').replaceAll('`', '')
+  const page = renderReferencePage(root, 'Server configuration').replaceAll('`', '')
   const head = ['| YAML | Flag | Type | Default | Meaning |', '| --- | --- | --- | --- | --- |']
   const lines = page.split('\n')
   expect(lines.filter((line) => line.startsWith('#'))).toEqual([

@@ -1,4 +1,4 @@
-import { hostNameOf, isHostOrWildcard } from '../std/host-name.ts'
+import { normalizeHost, isHostOrWildcard } from '../std/host-name.ts'
 
 /**
  * The result of parsing a ClientHello:
@@ -27,7 +27,7 @@ const RECORD_BYTES_MAX = 16_384
 const HANDSHAKE_RECORD = 22
 const MESSAGE_HEADER_BYTES = 4
 /** Initial buffer size. It fits almost every ClientHello, so few connections need the maximum. */
-const MESSAGE_BYTES_FIRST = 2_048
+const MESSAGE_BYTES_INITIAL = 2_048
 const CLIENT_HELLO = 1
 const SERVER_NAME_EXTENSION = 0
 const HOST_NAME = 0
@@ -50,7 +50,7 @@ const INVALID = { kind: 'invalid' } as const
 export class ClientHelloReader {
   /** The current record's header. `message` accumulates the record payloads, without headers. */
   private readonly header: number[] = []
-  private message = new Uint8Array(MESSAGE_BYTES_FIRST)
+  private message = new Uint8Array(MESSAGE_BYTES_INITIAL)
   private messageBytes = 0
   /** Bytes remaining in the current record. */
   private recordBytes = 0
@@ -91,19 +91,19 @@ export class ClientHelloReader {
 
   private readMessage(part: Uint8Array): void {
     const kept = part.subarray(0, HELLO_BYTES_MAX - this.messageBytes)
-    const message = this.roomFor(kept.length)
+    const message = this.ensureCapacity(kept.length)
     message.set(kept, this.messageBytes)
     this.messageBytes += kept.length
     if (message[0] !== CLIENT_HELLO) this.result = INVALID
     if (this.messageBytes < MESSAGE_HEADER_BYTES) return
-    const end = MESSAGE_HEADER_BYTES + new Cursor(message.subarray(1)).number(3)
+    const end = MESSAGE_HEADER_BYTES + new Cursor(message.subarray(1)).readUint(3)
     if (end > HELLO_BYTES_MAX) this.result = INVALID
     if (this.result !== undefined || this.messageBytes < end) return
     this.result = parseHello(message.subarray(MESSAGE_HEADER_BYTES, end))
   }
 
   /** Returns the message buffer, grown to the maximum size if `byteCount` more bytes do not fit. */
-  private roomFor(byteCount: number): Uint8Array {
+  private ensureCapacity(byteCount: number): Uint8Array {
     if (this.messageBytes + byteCount > this.message.length) {
       const larger = new Uint8Array(HELLO_BYTES_MAX)
       larger.set(this.message)
@@ -117,23 +117,23 @@ function parseHello(body: Uint8Array): ClientHello {
   const hello = new Cursor(body)
   // Version and random, session id, cipher suites, compression methods.
   hello.skip(34)
-  hello.vector(1)
-  hello.vector(2)
-  hello.vector(1)
+  hello.readVector(1)
+  hello.readVector(2)
+  hello.readVector(1)
   // Old clients send no extensions at all.
-  const extensions = hello.isAtEnd ? new Cursor(body.subarray(body.length)) : hello.vector(2)
+  const extensions = hello.isAtEnd ? new Cursor(body.subarray(body.length)) : hello.readVector(2)
   let serverNames: Cursor | undefined
   let isAcme = false
   while (!extensions.isAtEnd) {
-    const type = extensions.number(2)
-    const content = extensions.vector(2)
+    const type = extensions.readUint(2)
+    const content = extensions.readVector(2)
     if (type === ALPN_EXTENSION) isAcme = offersOnlyAcme(content)
     if (type !== SERVER_NAME_EXTENSION) continue
     // Duplicate SNI extensions are ambiguous: parsers disagree on which one applies.
     if (serverNames !== undefined) return INVALID
     serverNames = content
   }
-  if (hello.isBroken || !hello.isAtEnd || extensions.isBroken) return INVALID
+  if (hello.isTruncated || !hello.isAtEnd || extensions.isTruncated) return INVALID
   if (serverNames === undefined) return { kind: 'hello', serverName: undefined }
   const serverName = parseServerName(serverNames)
   if (serverName === undefined) return INVALID
@@ -142,9 +142,9 @@ function parseHello(body: Uint8Array): ClientHello {
 
 /** Whether the ALPN protocol list (RFC 7301 §3.1) contains only `acme-tls/1`. */
 function offersOnlyAcme(extension: Cursor): boolean {
-  const list = extension.vector(2)
-  const first = list.vector(1).rest()
-  return list.isAtEnd && !list.isBroken && String.fromCharCode(...first) === ACME_PROTOCOL
+  const list = extension.readVector(2)
+  const first = list.readVector(1).rest()
+  return list.isAtEnd && !list.isTruncated && String.fromCharCode(...first) === ACME_PROTOCOL
 }
 
 /**
@@ -152,14 +152,15 @@ function offersOnlyAcme(extension: Cursor): boolean {
  * exactly one host name.
  */
 function parseServerName(extension: Cursor): string | undefined {
-  const list = extension.vector(2)
-  const type = list.number(1)
-  const name = list.vector(2)
-  const isWhole = extension.isAtEnd && list.isAtEnd && type === HOST_NAME
-  if (!isWhole || extension.isBroken || list.isBroken || name.isBroken) return undefined
+  const list = extension.readVector(2)
+  const type = list.readUint(1)
+  const name = list.readVector(2)
+  const isSingleHostName = extension.isAtEnd && list.isAtEnd && type === HOST_NAME
+  if (!isSingleHostName || extension.isTruncated || list.isTruncated || name.isTruncated)
+    return undefined
   const host = String.fromCharCode(...name.rest())
   // The host helpers accept wildcards and ports, but neither is valid in SNI.
-  return isHostOrWildcard(hostNameOf(host)) && !/[*:]/.test(host) ? host : undefined
+  return isHostOrWildcard(normalizeHost(host)) && !/[*:]/.test(host) ? host : undefined
 }
 
 /**
@@ -169,7 +170,7 @@ function parseServerName(extension: Cursor): string | undefined {
 class Cursor {
   private readonly bytes: Uint8Array
   private at = 0
-  isBroken = false
+  isTruncated = false
 
   constructor(bytes: Uint8Array) {
     this.bytes = bytes
@@ -177,31 +178,31 @@ class Cursor {
 
   /** Also true after reading past the end, so that loops terminate. */
   get isAtEnd(): boolean {
-    return this.isBroken || this.at === this.bytes.length
+    return this.isTruncated || this.at === this.bytes.length
   }
 
   skip(count: number): void {
     this.at += count
     if (this.at <= this.bytes.length) return
     this.at = this.bytes.length
-    this.isBroken = true
+    this.isTruncated = true
   }
 
   /** Reads a big-endian unsigned integer of `size` bytes. */
-  number(size: number): number {
+  readUint(size: number): number {
     const start = this.at
     this.skip(size)
-    if (this.isBroken) return 0
+    if (this.isTruncated) return 0
     return this.bytes.subarray(start, this.at).reduce((sum, byte) => sum * 256 + byte, 0)
   }
 
   /** Reads a vector with a length prefix of `size` bytes. */
-  vector(size: number): Cursor {
-    const length = this.number(size)
+  readVector(size: number): Cursor {
+    const length = this.readUint(size)
     const start = this.at
     this.skip(length)
     const content = new Cursor(this.bytes.subarray(start, this.at))
-    content.isBroken = this.isBroken
+    content.isTruncated = this.isTruncated
     return content
   }
 

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import {
   PROXY_HEADER_BYTES_MAX,
   type ProxyHeader,
-  proxyHeaderOf,
+  encodeProxyHeader,
   readProxyHeader,
 } from './proxy-header.ts'
 
@@ -30,7 +30,7 @@ test('readProxyHeader: round-trips the output of encodeProxyHeader, and waits wh
   const end = fc.record({ host, port: fc.nat(65_535) })
   fc.assert(
     fc.property(end, end, (source, target) => {
-      const bytes = proxyHeaderOf({ client: source, destination: target })
+      const bytes = encodeProxyHeader({ client: source, destination: target })
       for (let length = 0; length < bytes.length; length++) {
         expect(readProxyHeader(bytes.subarray(0, length))).toBeUndefined()
       }
@@ -42,7 +42,7 @@ test('readProxyHeader: round-trips the output of encodeProxyHeader, and waits wh
 
 test('encodeProxyHeader: encodes mixed IPv4 and IPv6 addresses as IPv6', () => {
   const hexOf = (host: string): string =>
-    Buffer.from(proxyHeaderOf({ client: { host, port: 1 }, destination })).toString('hex')
+    Buffer.from(encodeProxyHeader({ client: { host, port: 1 }, destination })).toString('hex')
   expect(hexOf('192.0.2.1')).toBe(`${V2}2111000cc00002010a000001000101bb`)
   const mapped = '00000000000000000000ffff0a000001'
   expect(hexOf('2001:db8::1')).toBe(`${V2}21210024${'20010db8'.padEnd(31, '0')}1${mapped}000101bb`)

@@ -1,5 +1,5 @@
 import type { HostPort } from '../std/host-port.ts'
-import { ipBytes, ipText } from '../std/ip-address.ts'
+import { parseIp, formatIp } from '../std/ip-address.ts'
 
 /**
  * The result of parsing a PROXY protocol header:
@@ -51,8 +51,9 @@ function readVersion1(bytes: Uint8Array): ProxyHeader {
   const text = String.fromCharCode(...bytes.subarray(0, LINE_BYTES_MAX))
   const end = text.indexOf('\r\n')
   if (end === -1) {
-    const begins = text.startsWith('PROXY '.slice(0, text.length)) || text.startsWith('PROXY ')
-    return begins && text.length < LINE_BYTES_MAX ? undefined : INVALID
+    const hasValidPrefix =
+      text.startsWith('PROXY '.slice(0, text.length)) || text.startsWith('PROXY ')
+    return hasValidPrefix && text.length < LINE_BYTES_MAX ? undefined : INVALID
   }
   const match = LINE.exec(text.slice(0, end))
   if (match === null) return INVALID
@@ -60,13 +61,13 @@ function readVersion1(bytes: Uint8Array): ProxyHeader {
   const byteLength = end + 2
   if (family === undefined) return { kind: 'header', byteLength, client: undefined }
   const { addressBytes } = family === 'TCP4' ? TCP4 : TCP6
-  const addresses = [source, destination].map((address = '') => ipBytes(address))
-  const [port = 0, ownPort = 0] = ports.map(Number)
+  const addresses = [source, destination].map((address = '') => parseIp(address))
+  const [port = 0, destinationPort = 0] = ports.map(Number)
   const isValid =
     addresses.every((address) => address?.length === addressBytes) &&
-    Math.max(port, ownPort) <= 65_535
+    Math.max(port, destinationPort) <= 65_535
   if (!isValid) return INVALID
-  const client = { host: ipText(addresses[0] as Uint8Array), port }
+  const client = { host: formatIp(addresses[0] as Uint8Array), port }
   return { kind: 'header', byteLength, client }
 }
 
@@ -76,23 +77,23 @@ function readVersion2(bytes: Uint8Array): ProxyHeader {
   const [versionAndCommand = 0, family, high = 0, low = 0] = bytes.subarray(SIGNATURE.length)
   const byteLength = FIXED_BYTES + high * 256 + low
   const command = versionAndCommand & 15
-  const isKnown = versionAndCommand >> 4 === VERSION_2 && command <= COMMANDS.proxy
-  if (!isKnown || byteLength > PROXY_HEADER_BYTES_MAX) return INVALID
+  const isSupported = versionAndCommand >> 4 === VERSION_2 && command <= COMMANDS.proxy
+  if (!isSupported || byteLength > PROXY_HEADER_BYTES_MAX) return INVALID
   if (bytes.length < byteLength) return undefined
-  const form = [TCP4, TCP6].find(({ code }) => code === family)
-  if (command === COMMANDS.local || form === undefined) {
+  const addressFormat = [TCP4, TCP6].find(({ code }) => code === family)
+  if (command === COMMANDS.local || addressFormat === undefined) {
     return { kind: 'header', byteLength, client: undefined }
   }
   const values = bytes.subarray(FIXED_BYTES, byteLength)
-  const portAt = 2 * form.addressBytes
+  const portAt = 2 * addressFormat.addressBytes
   if (values.length < portAt + 4) return INVALID
   const port = (values[portAt] as number) * 256 + (values[portAt + 1] as number)
-  const client = { host: ipText(values.subarray(0, form.addressBytes)), port }
+  const client = { host: formatIp(values.subarray(0, addressFormat.addressBytes)), port }
   return { kind: 'header', byteLength, client }
 }
 
 /** The size of the largest header that `encodeProxyHeader` produces. */
-export const PROXY_HEADER_BYTES_WRITTEN = FIXED_BYTES + 2 * (TCP6.addressBytes + 2)
+export const ENCODED_PROXY_HEADER_BYTES_MAX = FIXED_BYTES + 2 * (TCP6.addressBytes + 2)
 
 /** Both ends of a connection: the client, and the address that it connected to. */
 export interface ProxiedConnection {
@@ -104,20 +105,20 @@ export interface ProxiedConnection {
  * Encodes a PROXY protocol v2 header. If either host is not an IP address, the header reports an
  * unknown client.
  */
-export function proxyHeaderOf({ client, destination }: ProxiedConnection): Uint8Array {
-  const addresses = [client, destination].map(({ host }) => ipBytes(host))
+export function encodeProxyHeader({ client, destination }: ProxiedConnection): Uint8Array {
+  const addresses = [client, destination].map(({ host }) => parseIp(host))
   const [source, target] = addresses
-  if (source === undefined || target === undefined) return UNKNOWN_CLIENT
+  if (source === undefined || target === undefined) return UNKNOWN_CLIENT_HEADER
   const isIpv4 = source.length === 4 && target.length === 4
   const { code, addressBytes } = isIpv4 ? TCP4 : TCP6
   const ports = [client, destination].flatMap(({ port }) => [port >> 8, port & 255])
-  const ends = isIpv4 ? [...source, ...target] : [...mapped(source), ...mapped(target)]
-  const head = UNKNOWN_CLIENT.subarray(0, SIGNATURE.length + 1)
-  return Uint8Array.of(...head, code, 0, 2 * addressBytes + 4, ...ends, ...ports)
+  const addressPair = isIpv4 ? [...source, ...target] : [...toIpv6(source), ...toIpv6(target)]
+  const head = UNKNOWN_CLIENT_HEADER.subarray(0, SIGNATURE.length + 1)
+  return Uint8Array.of(...head, code, 0, 2 * addressBytes + 4, ...addressPair, ...ports)
 }
 
 /** The v2 header for a connection from an unknown client. */
-export const UNKNOWN_CLIENT = Uint8Array.of(
+export const UNKNOWN_CLIENT_HEADER = Uint8Array.of(
   ...SIGNATURE,
   (VERSION_2 << 4) | COMMANDS.proxy,
   0,
@@ -126,6 +127,6 @@ export const UNKNOWN_CLIENT = Uint8Array.of(
 )
 
 /** Converts an IPv4 address to an IPv4-mapped IPv6 address (RFC 4291 §2.5.5.2). */
-function mapped(address: Uint8Array): readonly number[] {
+function toIpv6(address: Uint8Array): readonly number[] {
   return address.length === 16 ? [...address] : [...Array<number>(10).fill(0), 255, 255, ...address]
 }

@@ -4,7 +4,7 @@ import type { ClientTlsFiles } from '../net/tls/client-tls-files.ts'
 import type { ForwardConfig, PortConfig } from './settings.ts'
 
 /** Builds the plan for dialling a port's endpoint. `connect` returns the current settings. */
-export function dialPlan(
+export function buildDialPlan(
   { endpointId, target }: Pick<PortConfig, 'endpointId' | 'target'>,
   connect: () => ForwardConfig['connect'],
   tls: Pick<ClientTlsFiles, 'current'>,

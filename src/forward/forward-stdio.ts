@@ -1,14 +1,14 @@
 import { closeSync, openSync } from 'node:fs'
 import { devNull } from 'node:os'
 import { pipeline } from 'node:stream/promises'
-import { adviceOn } from '../sdk/connect/connect-advice.ts'
+import { getAdvice } from '../sdk/connect/connect-advice.ts'
 import { PikoError } from '../sdk/connect/piko-error.ts'
 import { dialStream } from '../sdk/dial-stream.ts'
 import { StreamDuplex } from '../sdk/stream-duplex.ts'
 import { loadClientTls } from '../net/tls/client-tls-files.ts'
-import { inPlace } from '../net/tls/tls-error.ts'
+import { withSectionPrefix } from '../net/tls/tls-error.ts'
 import { describeError } from '../std/errors.ts'
-import { dialPlan } from './dial-plan.ts'
+import { buildDialPlan } from './dial-plan.ts'
 import type { ForwardStdioConfig } from './settings.ts'
 
 interface StdioStreams {
@@ -26,16 +26,16 @@ export async function forwardStdio(
   { connect, target }: ForwardStdioConfig,
   { input, output }: StdioStreams,
 ): Promise<void> {
-  const tls = { current: inPlace('connect: tls', () => loadClientTls(connect.tls)) }
-  const plan = dialPlan({ endpointId, target }, () => connect, tls)
+  const tls = { current: withSectionPrefix('connect: tls', () => loadClientTls(connect.tls)) }
+  const plan = buildDialPlan({ endpointId, target }, () => connect, tls)
   const stream = await dialStream(plan, new AbortController().signal).catch((error: unknown) => {
     if (!(error instanceof PikoError)) throw error
     const { token, tenantId } = connect
-    const advice = adviceOn(error, { token: token.reveal(), tenantId, endpointId })
+    const hint = getAdvice(error, { token: token.reveal(), tenantId, endpointId })
     const text = `cannot connect to ${endpointId}: ${describeError(error)}`
-    throw new PikoError(error.code, advice === undefined ? text : `${text}; ${advice}`)
+    throw new PikoError(error.code, hint === undefined ? text : `${text}; ${hint}`)
   })
-  const closed = new Promise<Error | undefined>((resolve) => (stream.whenClosed = resolve))
+  const closed = new Promise<Error | undefined>((resolve) => (stream.onClosed = resolve))
   const connection = new StreamDuplex(stream, { allowHalfOpen: true })
   input.on('error', (error) => connection.destroy(error)).pipe(connection)
   await pipeline(
@@ -51,8 +51,8 @@ export async function forwardStdio(
   }
   const cause = await closed
   // Without half-close support, the service's EOF closes both directions cleanly.
-  const hasRest = input.readableLength + connection.writableLength > 0
-  if (cause === undefined && connection.errored === null && !hasRest) return
+  const hasUnsentInput = input.readableLength + connection.writableLength > 0
+  if (cause === undefined && connection.errored === null && !hasUnsentInput) return
   const text = `the connection to ${endpointId} ended before all input was delivered`
   throw new PikoError('reset', text, { cause: connection.errored ?? cause })
 }

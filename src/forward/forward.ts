@@ -1,11 +1,11 @@
 import { ForwardedPort } from '../sdk/forwarded-port.ts'
 import type { Reloadable } from '../config/reload/config-reload.ts'
 import type { Logger } from '../log/logger.ts'
-import { adviceField } from '../sdk/connect/connect-advice.ts'
+import { toAdviceField } from '../sdk/connect/connect-advice.ts'
 import { ClientTlsFiles } from '../net/tls/client-tls-files.ts'
 import { assert } from '../std/assert.ts'
 import type { HostPort } from '../std/host-port.ts'
-import { dialPlan } from './dial-plan.ts'
+import { buildDialPlan } from './dial-plan.ts'
 import { readProxyRequest } from './proxy-request.ts'
 import type { ForwardConfig, PortConfig } from './settings.ts'
 import { parseLocalAddress } from './local-address.ts'
@@ -50,10 +50,10 @@ export class Forward implements Reloadable<ForwardConfig> {
     const { tenantId } = this.config.connect
     return new ForwardedPort({
       address,
-      plan: dialPlan(port, () => this.config.connect, this.tls),
+      plan: buildDialPlan(port, () => this.config.connect, this.tls),
       readRequest: protocol === 'socks' ? readProxyRequest : undefined,
-      adviceOn: (reason) =>
-        adviceField(reason, { token: this.config.connect.token.reveal(), tenantId, endpointId }),
+      getAdvice: (reason) =>
+        toAdviceField(reason, { token: this.config.connect.token.reveal(), tenantId, endpointId }),
       logger: this.logger.child('forward'),
     })
   }

@@ -14,7 +14,7 @@ export function parseLocalAddress(addr: string): HostPort | undefined {
 }
 
 /** Returns an error unless `addr` is loopback, because the proxy does not authenticate clients. */
-export function proxyAddressMistake(addr: string): string | undefined {
+export function validateProxyAddress(addr: string): string | undefined {
   if (isLoopback(parseLocalAddress(addr)?.host ?? '')) return undefined
   return 'socks listens on loopback only: anyone who can reach the port would use your token'
 }

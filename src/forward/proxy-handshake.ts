@@ -1,7 +1,7 @@
 import { STATUS_CODES } from 'node:http'
 import { parseTarget } from '../protocol/target.ts'
 import { formatHostPort, type HostPort } from '../std/host-port.ts'
-import { ipText } from '../std/ip-address.ts'
+import { formatIp } from '../std/ip-address.ts'
 
 /** Builds the reply to a proxy request. Status 200 means connected, and any other is a refusal. */
 export type ProxyReply = (status: number, reason?: string) => Buffer
@@ -38,7 +38,7 @@ const SOCKS_REPLIES: Readonly<Record<number, number>> = {
   504: SocksReply.unreachable,
 }
 
-const MORE = { kind: 'more' } as const
+const NEED_MORE = { kind: 'more' } as const
 
 /** Parses everything the client has sent so far as SOCKS5 or, failing that, HTTP CONNECT. */
 export function readProxyHandshake(bytes: Buffer): ProxyHandshake {
@@ -46,7 +46,7 @@ export function readProxyHandshake(bytes: Buffer): ProxyHandshake {
   if (bytes[0] === SOCKS_4) return refusal(Buffer.of(0, 91, 0, 0, 0, 0, 0, 0))
   if (bytes[0] !== SOCKS_5) return readConnect(bytes)
   const end = 2 + (bytes[1] ?? 0)
-  if (bytes.length < end) return MORE
+  if (bytes.length < end) return NEED_MORE
   if (!bytes.subarray(2, end).includes(NO_AUTHENTICATION)) return refusal(Buffer.of(SOCKS_5, 255))
   return { ...readSocksRequest(bytes, end), isGreeted: true }
 }
@@ -58,20 +58,20 @@ export function readProxyHandshake(bytes: Buffer): ProxyHandshake {
  */
 function readSocksRequest(bytes: Buffer, start: number): ProxyHandshake {
   const [version, command, , type = 0, nameBytes] = bytes.subarray(start)
-  if (nameBytes === undefined) return MORE
+  if (nameBytes === undefined) return NEED_MORE
   if (version !== SOCKS_5) return refusal(socksReply(SocksReply.failure))
   if (command !== CONNECT) return refusal(socksReply(SocksReply.command))
   const { ipv4, ipv6, name } = AddressType
   const addressBytes = { [ipv4]: 4, [ipv6]: 16, [name]: 1 + nameBytes }[type]
   if (addressBytes === undefined) return refusal(socksReply(SocksReply.type))
-  const portAt = start + 4 + addressBytes
-  if (bytes.length < portAt + 2) return MORE
-  const address = bytes.subarray(start + 4, portAt)
-  const host = type === name ? address.toString('latin1', 1) : ipText(address)
-  const target = parseTarget(formatHostPort({ host, port: bytes.readUInt16BE(portAt) }))
+  const portOffset = start + 4 + addressBytes
+  if (bytes.length < portOffset + 2) return NEED_MORE
+  const address = bytes.subarray(start + 4, portOffset)
+  const host = type === name ? address.toString('latin1', 1) : formatIp(address)
+  const target = parseTarget(formatHostPort({ host, port: bytes.readUInt16BE(portOffset) }))
   if (target === undefined) return refusal(socksReply(SocksReply.notAllowed))
   const reply: ProxyReply = (status) => socksReply(SOCKS_REPLIES[status] ?? SocksReply.failure)
-  return { kind: 'request', target, byteLength: portAt + 2, reply }
+  return { kind: 'request', target, byteLength: portOffset + 2, reply }
 }
 
 /** Builds a SOCKS5 reply (RFC 1928 §6). The agent's bound address is unknown, so it is zero. */
@@ -87,25 +87,27 @@ function readConnect(bytes: Buffer): ProxyHandshake {
   }
   const end = /\r?\n\r?\n/.exec(text)
   if (end === null) {
-    return text.length < CONNECT_HEAD_BYTES_MAX ? MORE : refusal(httpReply(431, 'head too large'))
+    return text.length < CONNECT_HEAD_BYTES_MAX
+      ? NEED_MORE
+      : refusal(httpReply(431, 'head too large'))
   }
   const target = parseTarget(/^CONNECT (\S+) HTTP\/1\.[01]\r?\n/.exec(text)?.[1] ?? '')
   if (target === undefined) return refusal(httpReply(400, 'invalid target'))
   return { kind: 'request', target, byteLength: end.index + end[0].length, reply: httpReply }
 }
 
-function httpReply(asked: number, reason = ''): Buffer {
+function httpReply(upstreamStatus: number, reason = ''): Buffer {
   // A 401 concerns the token of `piko forward`. The client has no credentials to send, so use 403.
-  const status = asked === 401 ? 403 : asked
+  const status = upstreamStatus === 401 ? 403 : upstreamStatus
   const line = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\n`
   if (status === 200) return Buffer.from(`${line}\r\n`)
-  const fields = [
+  const headers = [
     ...(status === 405 ? ['Allow: CONNECT'] : []),
     'Content-Type: text/plain; charset=utf-8',
     `Content-Length: ${Buffer.byteLength(reason) + 1}`,
     'Connection: close',
   ]
-  return Buffer.from(`${line}${fields.join('\r\n')}\r\n\r\n${reason}\n`)
+  return Buffer.from(`${line}${headers.join('\r\n')}\r\n\r\n${reason}\n`)
 }
 
 function refusal(bytes: Buffer): ProxyHandshake {

@@ -1,13 +1,13 @@
 import type { Socket } from 'node:net'
 import { PikoError } from '../sdk/connect/piko-error.ts'
 import type { ProxyRequest } from '../sdk/forwarded-port.ts'
-import { closeGently } from '../net/socket/close-gently.ts'
+import { closeGracefully } from '../net/socket/close-gracefully.ts'
 import { readFirstBytes } from '../net/socket/first-bytes.ts'
 import { describeError } from '../std/errors.ts'
 import { type ProxyHandshake, readProxyHandshake, SOCKS_GREETING } from './proxy-handshake.ts'
 
 /** Timeout for the client to send its proxy request. */
-const HANDSHAKE_MS = 10_000
+const HANDSHAKE_TIMEOUT_MS = 10_000
 
 /** How long a rejected client may keep sending before its connection is closed. */
 const LINGER_MS = 500
@@ -20,7 +20,7 @@ export async function readProxyRequest(socket: Socket): Promise<ProxyRequest | u
   const handshake = await readHandshake(socket)
   if (handshake.kind !== 'request') {
     if (handshake.kind === 'refusal') socket.write(handshake.bytes)
-    closeGently(socket, LINGER_MS)
+    closeGracefully(socket, LINGER_MS)
     return undefined
   }
   const { target, byteLength, reply } = handshake
@@ -29,8 +29,8 @@ export async function readProxyRequest(socket: Socket): Promise<ProxyRequest | u
     target,
     opened: () => void socket.write(reply(200)),
     refused: (error) => {
-      socket.write(reply(statusOf(error), describeError(error)))
-      closeGently(socket, LINGER_MS)
+      socket.write(reply(toProxyStatus(error), describeError(error)))
+      closeGracefully(socket, LINGER_MS)
     },
   }
 }
@@ -38,7 +38,7 @@ export async function readProxyRequest(socket: Socket): Promise<ProxyRequest | u
 async function readHandshake(socket: Socket): Promise<ProxyHandshake> {
   let bytes = Buffer.alloc(0)
   let handshake: ProxyHandshake = { kind: 'more' }
-  const take = (chunk: Buffer): boolean => {
+  const onChunk = (chunk: Buffer): boolean => {
     const wasGreeted = handshake.isGreeted === true
     bytes = Buffer.concat([bytes, chunk])
     handshake = readProxyHandshake(bytes)
@@ -46,7 +46,11 @@ async function readHandshake(socket: Socket): Promise<ProxyHandshake> {
     return handshake.kind !== 'more'
   }
   return new Promise((resolve) => {
-    readFirstBytes(socket, { take, timeoutMs: HANDSHAKE_MS, done: () => resolve(handshake) })
+    readFirstBytes(socket, {
+      onChunk,
+      timeoutMs: HANDSHAKE_TIMEOUT_MS,
+      done: () => resolve(handshake),
+    })
   })
 }
 
@@ -54,7 +58,7 @@ async function readHandshake(socket: Socket): Promise<ProxyHandshake> {
  * Maps a dial error to a status. Only Piko's own error statuses pass through, so that a 200 from
  * some other server never reaches the client.
  */
-function statusOf(error: unknown): number {
+function toProxyStatus(error: unknown): number {
   const status = error instanceof PikoError ? (error.status ?? 0) : 0
   return [401, 403, 429, 502, 504].includes(status) ? status : 503
 }

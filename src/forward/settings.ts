@@ -3,8 +3,12 @@ import { items, section } from '../config/schema/section.ts'
 import type { ConfigOf } from '../config/schema/section.ts'
 import { choice, text, url } from '../config/schema/text-fields.ts'
 import { logSection } from '../log/settings.ts'
-import { connectFields, endpointIdField, longEndpointIds } from '../net/connect-settings.ts'
-import { LOCAL_ADDRESS_FORMS, parseLocalAddress, proxyAddressMistake } from './local-address.ts'
+import {
+  connectFields,
+  endpointIdField,
+  validateEndpointIdLengths,
+} from '../net/connect-settings.ts'
+import { LOCAL_ADDRESS_FORMS, parseLocalAddress, validateProxyAddress } from './local-address.ts'
 
 const targetField = text({
   ifEmpty: 'harmless',
@@ -25,21 +29,26 @@ const portSection = section(
     endpointId: endpointIdField('Endpoint to connect to.'),
     target: targetField,
     protocol: choice(['tcp', 'socks'], {
-      help: 'socks: the port is a SOCKS5 and HTTP CONNECT proxy, and each client specifies its ' +
+      help:
+        'socks: the port is a SOCKS5 and HTTP CONNECT proxy, and each client specifies its ' +
         'target.',
     }),
   },
   {
     *check({ addr, target, protocol }) {
       if (protocol !== 'socks') return
-      const mistake = proxyAddressMistake(addr)
-      if (mistake !== undefined) yield { at: 'addr', text: mistake }
-      if (target !== '') yield { at: 'target', text: 'target is not supported for socks: each client specifies its own' }
+      const error = validateProxyAddress(addr)
+      if (error !== undefined) yield { at: 'addr', text: error }
+      if (target !== '')
+        yield {
+          at: 'target',
+          text: 'target is not supported for socks: each client specifies its own',
+        }
     },
   },
 )
 
-const programFields = {
+const commonFields = {
   connect: section(
     {
       url: url({
@@ -68,24 +77,24 @@ export const forwardConfig = section(
       ifEmpty: 'harmless',
       help: 'Local ports to open and the endpoints they forward to.',
     }),
-    ...programFields,
+    ...commonFields,
   },
   {
     *check({ ports, connect }) {
-      yield* longEndpointIds('ports', ports, connect.tenantId)
+      yield* validateEndpointIdLengths('ports', ports, connect.tenantId)
       if (ports.length === 0) yield 'no ports configured'
     },
   },
 )
 
 /** `piko forward tcp`: one port, given as arguments. */
-export const forwardTcpConfig = section({ target: targetField, ...programFields })
+export const forwardTcpConfig = section({ target: targetField, ...commonFields })
 
 /** `piko forward socks`: one proxy port, given as arguments. */
-export const forwardSocksConfig = section(programFields)
+export const forwardSocksConfig = section(commonFields)
 
 /** `piko forward stdio`: one connection, without logging. */
-export const forwardStdioConfig = section({ target: targetField, connect: programFields.connect })
+export const forwardStdioConfig = section({ target: targetField, connect: commonFields.connect })
 
 export type ForwardConfig = ConfigOf<typeof forwardConfig>
 export type ForwardTcpConfig = ConfigOf<typeof forwardTcpConfig>

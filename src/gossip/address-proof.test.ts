@@ -7,17 +7,17 @@ const EPOCH_MS = 1_000
 test('AddressProof: a proof is valid only for its address, during the current and next epoch', () => {
   const proof = new AddressProof(seededRandom(1), EPOCH_MS)
   const echo = proof.issue('10.0.0.1:1', 900)
-  expect(proof.accepts('10.0.0.1:1', echo, 900)).toBe(true)
-  expect(proof.accepts('10.0.0.1:1', echo, 1_999)).toBe(true)
-  expect(proof.accepts('10.0.0.1:1', echo, 2_000)).toBe(false)
-  expect(proof.accepts('10.0.0.2:1', echo, 900)).toBe(false)
+  expect(proof.verify('10.0.0.1:1', echo, 900)).toBe(true)
+  expect(proof.verify('10.0.0.1:1', echo, 1_999)).toBe(true)
+  expect(proof.verify('10.0.0.1:1', echo, 2_000)).toBe(false)
+  expect(proof.verify('10.0.0.2:1', echo, 900)).toBe(false)
 })
 
 test('AddressProof: rejects 0 and proofs issued by another node', () => {
   const proof = new AddressProof(seededRandom(1), EPOCH_MS)
   const other = new AddressProof(seededRandom(2), EPOCH_MS)
-  expect(proof.accepts('10.0.0.1:1', other.issue('10.0.0.1:1', 0), 0)).toBe(false)
-  expect(proof.accepts('10.0.0.1:1', 0, 0)).toBe(false)
+  expect(proof.verify('10.0.0.1:1', other.issue('10.0.0.1:1', 0), 0)).toBe(false)
+  expect(proof.verify('10.0.0.1:1', 0, 0)).toBe(false)
 })
 
 test('AddressProof: adjacent addresses get unrelated proofs', () => {

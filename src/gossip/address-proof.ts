@@ -25,7 +25,7 @@ export class AddressProof {
     return this.hash(address, this.epochAt(nowMs))
   }
 
-  accepts(address: string, echo: number, nowMs: number): boolean {
+  verify(address: string, echo: number, nowMs: number): boolean {
     if (echo === 0) return false
     const epoch = this.epochAt(nowMs)
     return echo === this.hash(address, epoch) || echo === this.hash(address, epoch - 1)
@@ -69,9 +69,9 @@ class SipHash {
    */
   update(text: string): void {
     for (let i = 0; i < text.length; i += 4) {
-      this.block(pairOfUnits(text, i), pairOfUnits(text, i + 2))
+      this.compressBlock(readCodeUnitPair(text, i), readCodeUnitPair(text, i + 2))
     }
-    this.block(0, text.length)
+    this.compressBlock(0, text.length)
   }
 
   finish(): number {
@@ -81,7 +81,7 @@ class SipHash {
     return state.reduce((folded, half) => folded ^ half, 0) >>> 0
   }
 
-  private block(low: number, high: number): void {
+  private compressBlock(low: number, high: number): void {
     const { state } = this
     state[6] = word(state, 6) ^ low
     state[7] = word(state, 7) ^ high
@@ -125,7 +125,7 @@ function word(state: Uint32Array, index: number): number {
   return state[index] as number
 }
 
-function pairOfUnits(text: string, index: number): number {
+function readCodeUnitPair(text: string, index: number): number {
   const first = index < text.length ? text.charCodeAt(index) : 0
   const second = index + 1 < text.length ? text.charCodeAt(index + 1) : 0
   return ((second << 16) | first) >>> 0

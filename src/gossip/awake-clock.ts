@@ -17,7 +17,7 @@ export class AwakeClock {
   private readonly stallMs: number
   private readonly intervalMs: number
   private lastNowMs: number
-  private lived = 0
+  private awakeMs = 0
 
   constructor(nowMs: number, intervalMs: number) {
     this.lastNowMs = nowMs
@@ -27,20 +27,20 @@ export class AwakeClock {
 
   /** Milliseconds that the process has been running, excluding stalls. */
   get nowMs(): number {
-    return this.lived
+    return this.awakeMs
   }
 
   /** Advances the clock from the host's `nowMs`. Returns true on a stall or a backward jump. */
   observe(nowMs: number): boolean {
     const gap = nowMs - this.lastNowMs
     this.lastNowMs = nowMs
-    const isLost = gap < 0 || gap > this.stallMs
-    if (gap > 0) this.lived += isLost ? this.intervalMs : gap
-    return isLost
+    const isDiscontinuous = gap < 0 || gap > this.stallMs
+    if (gap > 0) this.awakeMs += isDiscontinuous ? this.intervalMs : gap
+    return isDiscontinuous
   }
 
   /** Converts a time on this clock to the host's clock. */
-  toNow(nowMs: number): number {
-    return this.lastNowMs + (nowMs - this.lived)
+  toHostTime(nowMs: number): number {
+    return this.lastNowMs + (nowMs - this.awakeMs)
   }
 }

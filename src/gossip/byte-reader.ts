@@ -6,31 +6,31 @@ import { readUtf8 } from './utf8.ts'
  */
 export class ByteReader {
   private readonly bytes: Uint8Array
-  private at = 0
-  private broken = false
+  private offset = 0
+  private hasFailed = false
 
   constructor(bytes: Uint8Array) {
     this.bytes = bytes
   }
 
   get failed(): boolean {
-    return this.broken
+    return this.hasFailed
   }
 
   get atEnd(): boolean {
-    return this.at >= this.bytes.length
+    return this.offset >= this.bytes.length
   }
 
   byte(): number {
-    if (this.at >= this.bytes.length) return this.fail()
-    return this.bytes[this.at++] as number
+    if (this.offset >= this.bytes.length) return this.fail()
+    return this.bytes[this.offset++] as number
   }
 
   /** Reads a big-endian 32-bit unsigned integer. */
   uint32(): number {
-    if (this.at + 4 > this.bytes.length) return this.fail()
+    if (this.offset + 4 > this.bytes.length) return this.fail()
     let value = 0
-    for (let i = 0; i < 4; i++) value = (value << 8) | (this.bytes[this.at++] as number)
+    for (let i = 0; i < 4; i++) value = (value << 8) | (this.bytes[this.offset++] as number)
     return value >>> 0
   }
 
@@ -50,16 +50,16 @@ export class ByteReader {
   /** Reads a length-prefixed UTF-8 string of at most `bytesMax` bytes. */
   text(bytesMax: number): string {
     const length = this.varint()
-    const end = this.at + length
+    const end = this.offset + length
     if (length > bytesMax || end > this.bytes.length) return this.failText()
-    const text = readUtf8(this.bytes, this.at, end)
-    this.at = end
+    const text = readUtf8(this.bytes, this.offset, end)
+    this.offset = end
     return text ?? this.failText()
   }
 
   private fail(): number {
-    this.broken = true
-    this.at = this.bytes.length
+    this.hasFailed = true
+    this.offset = this.bytes.length
     return 0
   }
 

@@ -12,8 +12,8 @@ import { utf8Length, writeUtf8 } from './utf8.ts'
 export class ByteWriter {
   private bytes: Uint8Array
   private readonly limit: number
-  private at = 0
-  private full = false
+  private offset = 0
+  private hasOverflowed = false
 
   constructor(limitBytes: number) {
     this.limit = limitBytes
@@ -21,28 +21,29 @@ export class ByteWriter {
   }
 
   get length(): number {
-    return this.at
+    return this.offset
   }
 
   /** Whether a write exceeded the limit since the last rewind. If so, the contents are invalid. */
   get overflowed(): boolean {
-    return this.full
+    return this.hasOverflowed
   }
 
   byte(value: number): void {
-    if (this.room(1)) this.bytes[this.at++] = value
+    if (this.reserve(1)) this.bytes[this.offset++] = value
   }
 
   /** Overwrites a previously written byte, for flags that are known only at the end. */
   patch(position: number, value: number): void {
-    assert(position < this.at, 'cannot patch a position that has not been written')
+    assert(position < this.offset, 'cannot patch a position that has not been written')
     this.bytes[position] = value
   }
 
   /** Writes a big-endian 32-bit unsigned integer. */
   uint32(value: number): void {
-    if (!this.room(4)) return
-    for (let shift = 24; shift >= 0; shift -= 8) this.bytes[this.at++] = (value >>> shift) & 0xff
+    if (!this.reserve(4)) return
+    for (let shift = 24; shift >= 0; shift -= 8)
+      this.bytes[this.offset++] = (value >>> shift) & 0xff
   }
 
   /**
@@ -61,31 +62,31 @@ export class ByteWriter {
   text(value: string): void {
     const length = utf8Length(value)
     this.varint(length)
-    if (!this.room(length)) return
-    writeUtf8(value, this.bytes, this.at)
-    this.at += length
+    if (!this.reserve(length)) return
+    writeUtf8(value, this.bytes, this.offset)
+    this.offset += length
   }
 
   /** Pads with zeros to a total of `length` bytes, or to the limit if that is smaller. */
   pad(length: number): void {
-    while (this.at < Math.min(length, this.limit)) this.byte(0)
+    while (this.offset < Math.min(length, this.limit)) this.byte(0)
   }
 
   rewind(mark: number): void {
-    this.at = mark
-    this.full = false
+    this.offset = mark
+    this.hasOverflowed = false
   }
 
   /** Returns a copy of the written bytes. */
   finish(): Uint8Array {
-    assert(!this.full, 'cannot finish a writer that has overflowed')
-    return this.bytes.slice(0, this.at)
+    assert(!this.hasOverflowed, 'cannot finish a writer that has overflowed')
+    return this.bytes.slice(0, this.offset)
   }
 
-  private room(bytes: number): boolean {
-    const needed = this.at + bytes
-    if (this.full || needed > this.limit) {
-      this.full = true
+  private reserve(bytes: number): boolean {
+    const needed = this.offset + bytes
+    if (this.hasOverflowed || needed > this.limit) {
+      this.hasOverflowed = true
       return false
     }
     if (needed > this.bytes.length) this.grow(needed)

@@ -28,10 +28,10 @@ function knownPeer(): { cluster: ClusterState; types: () => string[] } {
   const self = new LocalNode('n1', CONFIG, seededRandom(1))
   const cluster = new ClusterState(self, CONFIG, (event) => events.push(event))
   const address = { key: ADDRESS_KEY, value: '10.0.0.2:8003', version: 1, deleted: false }
-  const delta = { from: 0, to: 1, collected: 0, entries: [address] }
-  cluster.absorb({ digestEntry: digestEntry('n2', 1), delta }, 0)
+  const delta = { from: 0, to: 1, gcWatermark: 0, entries: [address] }
+  cluster.applyNodeDelta({ digestEntry: digestEntry('n2', 1), delta }, 0)
   for (let beat = 2; beat <= LAST_BEAT; beat++)
-    cluster.observe(digestEntry('n2', beat), beat * BEAT_MS)
+    cluster.applyDigestEntry(digestEntry('n2', beat), beat * BEAT_MS)
   return { cluster, types: () => events.map(({ type }) => type) }
 }
 
@@ -39,59 +39,59 @@ const DEATH_NOTICE: DigestEntry = { ...digestEntry('n2', 0), liveness: 'dead', v
 
 test('ClusterState: ignores a death notice for a peer with a recent heartbeat', () => {
   const { cluster, types } = knownPeer()
-  cluster.observe(DEATH_NOTICE, HEARD_MS + BEAT_MS)
+  cluster.applyDigestEntry(DEATH_NOTICE, HEARD_MS + BEAT_MS)
   expect(cluster.peer('n2')?.status).toBe('reachable')
   expect(types()).toEqual(['joined'])
 })
 
 test('ClusterState: accepts a death notice for a peer whose heartbeats have stopped', () => {
   const { cluster, types } = knownPeer()
-  cluster.observe(DEATH_NOTICE, SILENT_MS)
+  cluster.applyDigestEntry(DEATH_NOTICE, SILENT_MS)
   expect(cluster.peer('n2')).toBeUndefined()
   expect(types()).toEqual(['joined', 'expired'])
 })
 
 test('ClusterState: the timeout multiplier extends the heartbeat timeout', () => {
   const { cluster, types } = knownPeer()
-  cluster.judge(SILENT_MS, 3)
+  cluster.detectFailures(SILENT_MS, 3)
   expect(types()).toEqual(['joined'])
-  cluster.judge(SILENT_MS, 1)
+  cluster.detectFailures(SILENT_MS, 1)
   expect(types()).toEqual(['joined', 'unreachable'])
 })
 
 test('ClusterState: an unreachable peer becomes reachable again after ten new heartbeats', () => {
   const { cluster, types } = knownPeer()
-  cluster.judge(SILENT_MS, 1)
+  cluster.detectFailures(SILENT_MS, 1)
   for (let beat = 1; beat < 10; beat++)
-    cluster.observe(digestEntry('n2', LAST_BEAT + beat), SILENT_MS)
+    cluster.applyDigestEntry(digestEntry('n2', LAST_BEAT + beat), SILENT_MS)
   expect(types()).toEqual(['joined', 'unreachable'])
-  cluster.observe(digestEntry('n2', LAST_BEAT + 10), SILENT_MS)
+  cluster.applyDigestEntry(digestEntry('n2', LAST_BEAT + 10), SILENT_MS)
   expect(types()).toEqual(['joined', 'unreachable', 'reachable'])
 })
 
 test('ClusterState: a digest entry without a heartbeat neither adds nor replaces a peer', () => {
   const { cluster, types } = knownPeer()
-  expect(cluster.isNewcomer(digestEntry('n3', 0), HEARD_MS)).toBe(false)
-  cluster.observe({ ...digestEntry('n2', 0), generation: 2 }, HEARD_MS)
+  expect(cluster.isNewPeer(digestEntry('n3', 0), HEARD_MS)).toBe(false)
+  cluster.applyDigestEntry({ ...digestEntry('n2', 0), generation: 2 }, HEARD_MS)
   expect(types()).toEqual(['joined'])
 })
 
 test('ClusterState: heartbeats buffered during a local stall do not revive a peer', () => {
   const { cluster, types } = knownPeer()
-  cluster.judge(SILENT_MS, 1)
-  cluster.distrust(SILENT_MS)
-  cluster.observe(digestEntry('n2', LAST_BEAT + 20), SILENT_MS)
+  cluster.detectFailures(SILENT_MS, 1)
+  cluster.markStale(SILENT_MS)
+  cluster.applyDigestEntry(digestEntry('n2', LAST_BEAT + 20), SILENT_MS)
   expect(types()).toEqual(['joined', 'unreachable'])
-  cluster.observe(digestEntry('n2', LAST_BEAT + 30), SILENT_MS + CONFIG.intervalMs)
+  cluster.applyDigestEntry(digestEntry('n2', LAST_BEAT + 30), SILENT_MS + CONFIG.intervalMs)
   expect(types()).toEqual(['joined', 'unreachable', 'reachable'])
 })
 
 test('ClusterState: a restarted peer replaces its previous process', () => {
   const { cluster, types } = knownPeer()
-  cluster.observe({ ...digestEntry('n2', 1), generation: 2 }, HEARD_MS)
+  cluster.applyDigestEntry({ ...digestEntry('n2', 1), generation: 2 }, HEARD_MS)
   expect(cluster.peer('n2')).toBeUndefined()
   expect(types()).toEqual(['joined', 'expired'])
-  cluster.observe(digestEntry('n2', LAST_BEAT + 1), HEARD_MS)
-  expect(cluster.isNewcomer(digestEntry('n2', LAST_BEAT + 1), HEARD_MS)).toBe(false)
-  expect(cluster.isNewcomer({ ...digestEntry('n2', 1), generation: 2 }, HEARD_MS)).toBe(true)
+  cluster.applyDigestEntry(digestEntry('n2', LAST_BEAT + 1), HEARD_MS)
+  expect(cluster.isNewPeer(digestEntry('n2', LAST_BEAT + 1), HEARD_MS)).toBe(false)
+  expect(cluster.isNewPeer({ ...digestEntry('n2', 1), generation: 2 }, HEARD_MS)).toBe(true)
 })

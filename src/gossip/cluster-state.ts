@@ -1,9 +1,9 @@
 import { isGossipAddress, NODES_MAX, type GossipConfig } from './config.ts'
 import type { NodeDelta } from './delta.ts'
 import type { DigestEntry } from './digest.ts'
-import { ADDRESS_KEY, isOwnKey, type Entry } from './entry.ts'
+import { ADDRESS_KEY, isReservedKey, type Entry } from './entry.ts'
 import type { MembershipEvent } from './events.ts'
-import { isOver } from './incarnation.ts'
+import { isTerminatedBy } from './incarnation.ts'
 import type { LocalNode } from './local-node.ts'
 import { Peer } from './peer.ts'
 import { Tombstones, type Tombstone } from './tombstones.ts'
@@ -27,7 +27,7 @@ export class ClusterState {
   /**
    * Messages received before this time may be stale: they may have been buffered during a stall.
    */
-  private newsFrom = 0
+  private staleUntilMs = 0
 
   constructor(self: LocalNode, config: GossipConfig, emit: (event: MembershipEvent) => void) {
     this.self = self
@@ -53,22 +53,22 @@ export class ClusterState {
   }
 
   /** Applies a digest entry. Digest entries carry no keys; those arrive in node deltas. */
-  observe(digestEntry: DigestEntry, nowMs: number): void {
-    if (digestEntry.id === this.self.id) this.self.hear(digestEntry)
-    else if (digestEntry.liveness !== 'alive') this.observeEnd(digestEntry, nowMs)
+  applyDigestEntry(digestEntry: DigestEntry, nowMs: number): void {
+    if (digestEntry.id === this.self.id) this.self.observeDigestEntry(digestEntry)
+    else if (digestEntry.liveness !== 'alive') this.applyDeathNotice(digestEntry, nowMs)
     else if (!this.tombstones.covers(digestEntry.id, digestEntry))
-      this.observeAlive(digestEntry, nowMs)
+      this.applyAliveEntry(digestEntry, nowMs)
   }
 
   /** Applies a node delta to the local replica of that node, adding the peer if it is new. */
-  absorb({ digestEntry, delta }: NodeDelta, nowMs: number): void {
-    if (digestEntry.id === this.self.id) return this.self.hearKeys(digestEntry, delta)
-    this.observe(digestEntry, nowMs)
+  applyNodeDelta({ digestEntry, delta }: NodeDelta, nowMs: number): void {
+    if (digestEntry.id === this.self.id) return this.self.observeNodeDelta(digestEntry, delta)
+    this.applyDigestEntry(digestEntry, nowMs)
     if (this.tombstones.covers(digestEntry.id, digestEntry)) return
     const peer = this.peersById.get(digestEntry.id)
-    if (peer === undefined) this.admit({ digestEntry, delta }, nowMs)
+    if (peer === undefined) this.addPeer({ digestEntry, delta }, nowMs)
     else if (peer.generation === digestEntry.generation && peer.status !== 'left') {
-      this.tellChanges(peer, peer.state.apply(delta))
+      this.emitKeyChanges(peer, peer.state.apply(delta))
     }
   }
 
@@ -76,11 +76,12 @@ export class ClusterState {
    * Marks peers with overdue heartbeats as unreachable, and removes peers that have been
    * unreachable or departed for longer than `forgetAfterMs`.
    */
-  judge(nowMs: number, patience: number): void {
+  detectFailures(nowMs: number, timeoutMultiplier: number): void {
     for (const peer of this.peersById.values()) {
-      if (peer.fallsSilent(nowMs, patience)) this.emit({ type: 'unreachable', id: peer.id })
+      if (peer.markUnreachableIfOverdue(nowMs, timeoutMultiplier))
+        this.emit({ type: 'unreachable', id: peer.id })
       else if (peer.status !== 'reachable' && nowMs - peer.since > this.config.forgetAfterMs) {
-        this.bury(peer, peer.status === 'left', nowMs)
+        this.expirePeer(peer, peer.status === 'left', nowMs)
       }
     }
     this.tombstones.expire(nowMs - this.config.tombstoneMs)
@@ -91,9 +92,9 @@ export class ClusterState {
    * buffered messages may be outdated. No peer is advertised as alive until a new heartbeat arrives
    * after the buffers have drained.
    */
-  distrust(nowMs: number): void {
-    this.newsFrom = nowMs + this.config.intervalMs
-    for (const peer of this.peersById.values()) peer.distrust()
+  markStale(nowMs: number): void {
+    this.staleUntilMs = nowMs + this.config.intervalMs
+    for (const peer of this.peersById.values()) peer.markStale()
   }
 
   /** Returns how many versions the local state lags behind the sender of these digest entries. */
@@ -104,13 +105,13 @@ export class ClusterState {
       const peer = this.peersById.get(digestEntry.id)
       if (peer?.generation === digestEntry.generation) {
         behind += Math.max(0, digestEntry.version - peer.state.version)
-      } else if (this.isNewcomer(digestEntry, nowMs)) behind += digestEntry.version
+      } else if (this.isNewPeer(digestEntry, nowMs)) behind += digestEntry.version
     }
     return behind
   }
 
   /** Whether the local node has the keys up to the entry's version, or does not need them. */
-  holds(digestEntry: DigestEntry): boolean {
+  isCaughtUpWith(digestEntry: DigestEntry): boolean {
     const { id, generation, liveness, heartbeat, version } = digestEntry
     if (liveness !== 'alive' || heartbeat === 0 || id === this.self.id) return true
     if (this.tombstones.covers(id, digestEntry)) return true
@@ -123,9 +124,9 @@ export class ClusterState {
    * Whether the entry describes an unknown process that the sender reports as alive and that has no
    * tombstone.
    */
-  isNewcomer(digestEntry: DigestEntry, nowMs: number): boolean {
+  isNewPeer(digestEntry: DigestEntry, nowMs: number): boolean {
     if (digestEntry.liveness !== 'alive' || digestEntry.heartbeat === 0) return false
-    if (nowMs < this.newsFrom) return false
+    if (nowMs < this.staleUntilMs) return false
     if (digestEntry.id === this.self.id || this.tombstones.covers(digestEntry.id, digestEntry))
       return false
     const peer = this.peersById.get(digestEntry.id)
@@ -133,60 +134,60 @@ export class ClusterState {
     return this.peersById.size < NODES_MAX
   }
 
-  private observeAlive(digestEntry: DigestEntry, nowMs: number): void {
+  private applyAliveEntry(digestEntry: DigestEntry, nowMs: number): void {
     const peer = this.peersById.get(digestEntry.id)
     if (peer === undefined || digestEntry.generation < peer.generation) return
     if (digestEntry.generation > peer.generation) {
       // A newer process has taken this ID, so every incarnation of the old process is dead.
-      if (digestEntry.heartbeat > 0) this.bury(peer, true, nowMs)
-    } else if (peer.hear(digestEntry, nowMs, nowMs >= this.newsFrom))
+      if (digestEntry.heartbeat > 0) this.expirePeer(peer, true, nowMs)
+    } else if (peer.observeDigestEntry(digestEntry, nowMs, nowMs >= this.staleUntilMs))
       this.emit({ type: 'reachable', id: peer.id })
   }
 
-  private observeEnd(digestEntry: DigestEntry, nowMs: number): void {
+  private applyDeathNotice(digestEntry: DigestEntry, nowMs: number): void {
     const { id, generation, life } = digestEntry
     const left = digestEntry.liveness === 'left'
     const peer = this.peersById.get(id)
     if (peer !== undefined) {
-      if (!isOver(peer, { generation, life, left })) return
-      const isSame = peer.generation === generation
-      if (isSame && left) return this.depart(peer, nowMs)
-      if (isSame && !peer.isDoubtful(nowMs)) return
-      this.bury(peer, peer.status === 'left', nowMs)
+      if (!isTerminatedBy(peer, { generation, life, left })) return
+      const isSameGeneration = peer.generation === generation
+      if (isSameGeneration && left) return this.markLeft(peer, nowMs)
+      if (isSameGeneration && !peer.isSuspect(nowMs)) return
+      this.expirePeer(peer, peer.status === 'left', nowMs)
     }
     const address = this.tombstones.get(id)?.address ?? ''
-    this.tombstones.bury({ id, generation, life, left, address, since: nowMs })
+    this.tombstones.add({ id, generation, life, left, address, since: nowMs })
   }
 
-  private depart(peer: Peer, nowMs: number): void {
+  private markLeft(peer: Peer, nowMs: number): void {
     const { id, generation, life } = peer
-    if (peer.departs(nowMs)) this.emit({ type: 'left', id, generation, life })
+    if (peer.markLeft(nowMs)) this.emit({ type: 'left', id, generation, life })
   }
 
-  private admit({ digestEntry, delta }: NodeDelta, nowMs: number): void {
-    if (!this.isNewcomer(digestEntry, nowMs) || delta.from !== 0) return
+  private addPeer({ digestEntry, delta }: NodeDelta, nowMs: number): void {
+    if (!this.isNewPeer(digestEntry, nowMs) || delta.from !== 0) return
     const peer = new Peer(digestEntry, this.config, nowMs)
     const changed = peer.state.apply(delta)
     const address = peer.state.get(ADDRESS_KEY)
     if (address === undefined || !isGossipAddress(address)) return
-    peer.settle(address)
+    peer.setAddress(address)
     const { id, generation, life } = peer
     this.peersById.set(id, peer)
     this.emit({ type: 'joined', id, address, generation, life })
-    this.tellChanges(peer, changed)
+    this.emitKeyChanges(peer, changed)
   }
 
-  private bury(peer: Peer, left: boolean, nowMs: number): void {
+  private expirePeer(peer: Peer, left: boolean, nowMs: number): void {
     const { id, generation, life, address } = peer
     this.peersById.delete(id)
     const tombstone: Tombstone = { id, generation, life, left, address, since: nowMs }
-    this.tombstones.bury(tombstone)
+    this.tombstones.add(tombstone)
     this.emit({ type: 'expired', id, generation, life })
   }
 
-  private tellChanges({ id }: Peer, changed: readonly Entry[]): void {
+  private emitKeyChanges({ id }: Peer, changed: readonly Entry[]): void {
     for (const { key, value, deleted } of changed) {
-      if (isOwnKey(key)) continue
+      if (isReservedKey(key)) continue
       this.emit(deleted ? { type: 'deleted', id, key } : { type: 'upserted', id, key, value })
     }
   }

@@ -42,14 +42,14 @@ test('MessageWriter: a message round-trips through decodeMessage', () => {
         version: state.version,
         heartbeat: 3,
       } as const
-      writer.nodeDelta(owner, state, readerVersion)
+      writer.writeNodeDelta(owner, state, readerVersion)
       writer.markComplete()
       const message = decodeMessage(writer.finish())
       expect(message).toMatchObject({ ...HEAD, complete: true, syncAdvised: false, digestEntries })
       const [section] = message?.nodeDeltas ?? []
       expect(section?.digestEntry).toEqual(owner)
       expect(section?.delta).toMatchObject({ from: readerVersion, to: state.version })
-      expect(section?.delta.entries).toEqual([...state.after(readerVersion)])
+      expect(section?.delta.entries).toEqual([...state.entriesAfter(readerVersion)])
     }),
   )
 })
@@ -94,7 +94,7 @@ test('decodeMessage: rejects a message that is truncated or has a corrupt byte',
   const state = stateOf(['a', 'b', 'c', 'd', 'e'])
   const { version } = state
   const sender = { id: 'n', generation: 5, life: 0, liveness: 'alive', heartbeat: 1 } as const
-  writer.nodeDelta({ ...sender, version }, state, 0)
+  writer.writeNodeDelta({ ...sender, version }, state, 0)
   const whole = writer.finish()
   expect(decodeMessage(whole)).toBeDefined()
   for (let at = 0; at < whole.length; at++) {
@@ -114,7 +114,7 @@ test('MessageWriter: a node delta that exceeds the limit continues in the next p
     for (let packets = 0; copy.version < version; packets++) {
       expect(packets).toBeLessThan(200)
       const writer = new MessageWriter(HEAD, limit)
-      writer.nodeDelta({ ...sender, version }, state, copy.version)
+      writer.writeNodeDelta({ ...sender, version }, state, copy.version)
       const bytes = writer.finish()
       expect(bytes.length).toBeLessThanOrEqual(limit)
       for (const nodeDelta of decodeMessage(bytes)?.nodeDeltas ?? []) copy.apply(nodeDelta.delta)
@@ -125,7 +125,7 @@ test('MessageWriter: a node delta that exceeds the limit continues in the next p
 
 test('MessageWriter: omits a snapshot entirely if it does not fit', () => {
   const state = stateOf(Array.from({ length: 60 }, (_, index) => `endpoint:number-${index}`))
-  state.collect(state.version)
+  state.collectTombstones(state.version)
   const writer = new MessageWriter(HEAD, 200)
   const { version } = state
   const owner = {
@@ -136,6 +136,6 @@ test('MessageWriter: omits a snapshot entirely if it does not fit', () => {
     version,
     heartbeat: 1,
   } as const
-  expect(writer.nodeDelta(owner, state, 10)).toBe(10)
+  expect(writer.writeNodeDelta(owner, state, 10)).toBe(10)
   expect(writer.isEmpty).toBe(true)
 })

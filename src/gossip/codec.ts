@@ -3,16 +3,16 @@ import { ByteWriter } from './byte-writer.ts'
 import { checksum } from './checksum.ts'
 import {
   readNodeDeltaEntry,
-  readNodeDeltaHead,
+  readNodeDeltaHeader,
   toNodeDelta,
   writeNodeDelta,
   type NodeDelta,
-  type NodeDeltaHead,
+  type NodeDeltaHeader,
 } from './delta.ts'
 import {
   ITEM,
   ITEM_MASK,
-  digestEntryTag,
+  buildDigestEntryTag,
   readDigestEntry,
   writeDigestEntry,
   type DigestEntry,
@@ -31,8 +31,15 @@ import type { NodeState } from './node-state.ts'
  *                 digest entries for what the responder is missing
  *     push        changes that the responder is missing             ──▶
  */
-export const KINDS = ['ask', 'answer', 'push', 'sync-ask', 'sync-answer', 'sync-push'] as const
-export type MessageKind = (typeof KINDS)[number]
+export const MESSAGE_KINDS = [
+  'ask',
+  'answer',
+  'push',
+  'sync-ask',
+  'sync-answer',
+  'sync-push',
+] as const
+export type MessageKind = (typeof MESSAGE_KINDS)[number]
 
 export interface Message {
   readonly kind: MessageKind
@@ -51,7 +58,7 @@ export interface Message {
 }
 
 /** Monotonic counters of the items written or read, for metrics. */
-export interface ItemTally {
+export interface ItemCounters {
   digestEntries: number
   /** The number of key-value entries in node deltas. */
   entries: number
@@ -59,7 +66,7 @@ export interface ItemTally {
 
 const FORMAT = 1
 const HEADER_BYTES = 15
-const CHECKED_FROM = 4
+const CHECKSUM_BYTES = 4
 const FLAGS_POSITION = 6
 const COMPLETE = 0x01
 const SYNC_ADVISED = 0x02
@@ -67,23 +74,23 @@ const SYNC_ADVISED = 0x02
 /** Builds a single message of at most `bytesMax` bytes, one item at a time. */
 export class MessageWriter {
   private readonly writer: ByteWriter
-  private readonly tally: ItemTally
+  private readonly counters: ItemCounters
   private flags = 0
 
   /** `counters` is incremented for each item written. */
   constructor(
-    head: Pick<Message, 'kind' | 'proof' | 'echo'>,
+    header: Pick<Message, 'kind' | 'proof' | 'echo'>,
     bytesMax: number,
-    tally: ItemTally = { digestEntries: 0, entries: 0 },
+    counters: ItemCounters = { digestEntries: 0, entries: 0 },
   ) {
-    this.tally = tally
+    this.counters = counters
     this.writer = new ByteWriter(Math.max(bytesMax, HEADER_BYTES))
     this.writer.uint32(0)
     this.writer.byte(FORMAT)
-    this.writer.byte(KINDS.indexOf(head.kind))
+    this.writer.byte(MESSAGE_KINDS.indexOf(header.kind))
     this.writer.byte(0)
-    this.writer.uint32(head.proof)
-    this.writer.uint32(head.echo)
+    this.writer.uint32(header.proof)
+    this.writer.uint32(header.echo)
   }
 
   get isEmpty(): boolean {
@@ -93,13 +100,13 @@ export class MessageWriter {
   /** Writes a digest entry. Returns false if it did not fit. */
   digestEntry(digestEntry: DigestEntry): boolean {
     const mark = this.writer.length
-    this.writer.byte(digestEntryTag(ITEM.digestEntry, digestEntry))
+    this.writer.byte(buildDigestEntryTag(ITEM.digestEntry, digestEntry))
     writeDigestEntry(this.writer, digestEntry)
     if (this.writer.overflowed) {
       this.writer.rewind(mark)
       return false
     }
-    this.tally.digestEntries += 1
+    this.counters.digestEntries += 1
     return true
   }
 
@@ -107,10 +114,15 @@ export class MessageWriter {
    * Writes the changes after `readerVersion`. Returns the version that the reader will have after
    * applying them, which is `readerVersion` if nothing fit.
    */
-  nodeDelta(digestEntry: DigestEntry, state: NodeState, readerVersion: number): number {
-    const { reached, entryCount } = writeNodeDelta(this.writer, digestEntry, state, readerVersion)
-    this.tally.entries += entryCount
-    return reached
+  writeNodeDelta(digestEntry: DigestEntry, state: NodeState, readerVersion: number): number {
+    const { reachedVersion, entryCount } = writeNodeDelta(
+      this.writer,
+      digestEntry,
+      state,
+      readerVersion,
+    )
+    this.counters.entries += entryCount
+    return reachedVersion
   }
 
   markComplete(): void {
@@ -128,8 +140,8 @@ export class MessageWriter {
   finish(): Uint8Array {
     this.writer.patch(FLAGS_POSITION, this.flags)
     const bytes = this.writer.finish()
-    const sum = checksum(bytes, CHECKED_FROM)
-    for (let i = 0; i < CHECKED_FROM; i++) bytes[i] = sum >>> (24 - 8 * i)
+    const sum = checksum(bytes, CHECKSUM_BYTES)
+    for (let i = 0; i < CHECKSUM_BYTES; i++) bytes[i] = sum >>> (24 - 8 * i)
     return bytes
   }
 }
@@ -137,9 +149,9 @@ export class MessageWriter {
 /** Decodes a message, or returns undefined if it is invalid. The result does not alias `bytes`. */
 export function decodeMessage(bytes: Uint8Array): Message | undefined {
   const reader = new ByteReader(bytes)
-  if (reader.uint32() !== checksum(bytes, CHECKED_FROM)) return undefined
+  if (reader.uint32() !== checksum(bytes, CHECKSUM_BYTES)) return undefined
   const format = reader.byte()
-  const kind = KINDS[reader.byte()]
+  const kind = MESSAGE_KINDS[reader.byte()]
   const flags = reader.byte()
   const proof = reader.uint32()
   const echo = reader.uint32()
@@ -164,20 +176,20 @@ function readItems(reader: ByteReader): Items | undefined {
       digestEntries.push(digestEntry)
       tag = nextTag(reader)
     } else if ((tag & ITEM_MASK) === ITEM.nodeDelta) {
-      const read = readNodeDelta(reader, tag)
-      if (read === undefined) return undefined
-      nodeDeltas.push(read.nodeDelta)
-      tag = read.nextTag
+      const result = readNodeDelta(reader, tag)
+      if (result === undefined) return undefined
+      nodeDeltas.push(result.nodeDelta)
+      tag = result.nextTag
     } else return undefined
   }
   return { digestEntries, nodeDeltas }
 }
 
-function readNodeDelta(reader: ByteReader, tag: number): NodeDeltaRead | undefined {
-  const head: NodeDeltaHead | undefined = readNodeDeltaHead(reader, tag)
-  if (head === undefined) return undefined
+function readNodeDelta(reader: ByteReader, tag: number): NodeDeltaResult | undefined {
+  const header: NodeDeltaHeader | undefined = readNodeDeltaHeader(reader, tag)
+  if (header === undefined) return undefined
   const entries: Entry[] = []
-  let previous = head.from
+  let previous = header.from
   let next = nextTag(reader)
   while ((next & ITEM_MASK) === ITEM.entry) {
     const entry = readNodeDeltaEntry(reader, next, previous)
@@ -186,11 +198,11 @@ function readNodeDelta(reader: ByteReader, tag: number): NodeDeltaRead | undefin
     previous = entry.version
     next = nextTag(reader)
   }
-  const nodeDelta = toNodeDelta(head, entries)
+  const nodeDelta = toNodeDelta(header, entries)
   return nodeDelta === undefined ? undefined : { nodeDelta, nextTag: next }
 }
 
-interface NodeDeltaRead {
+interface NodeDeltaResult {
   readonly nodeDelta: NodeDelta
   readonly nextTag: number
 }

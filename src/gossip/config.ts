@@ -83,10 +83,16 @@ const PACKET_BYTES_MIN = 1_100
  * Validates the configuration. Uses assertions because the input comes from local code, not a peer.
  */
 export function checkGossipConfig(config: GossipConfig): void {
-  const room = config.packetBytesMax - config.packetOverheadBytes
-  assert(room >= PACKET_BYTES_MIN, `packets must allow at least ${PACKET_BYTES_MIN} payload bytes`)
+  const payloadBytes = config.packetBytesMax - config.packetOverheadBytes
+  assert(
+    payloadBytes >= PACKET_BYTES_MIN,
+    `packets must allow at least ${PACKET_BYTES_MIN} payload bytes`,
+  )
   assert(isGossipAddress(config.address), 'the gossip address must be an IP address and port')
-  assert(config.exchangesPerInterval >= 1 && config.intervalMs > 0, 'the gossip interval and exchanges per interval must be positive')
+  assert(
+    config.exchangesPerInterval >= 1 && config.intervalMs > 0,
+    'the gossip interval and exchanges per interval must be positive',
+  )
   assert(
     config.unreachableAfterMinMs <= config.unreachableAfterMaxMs,
     'unreachableAfterMinMs must not exceed unreachableAfterMaxMs',

@@ -2,7 +2,7 @@ import type { ByteReader } from './byte-reader.ts'
 import type { ByteWriter } from './byte-writer.ts'
 import {
   ITEM,
-  digestEntryTag,
+  buildDigestEntryTag,
   readDigestEntry,
   writeDigestEntry,
   type DigestEntry,
@@ -20,13 +20,13 @@ export interface NodeDelta {
  * Flag set if the delta brings the reader up to the sender's version, which may be higher than the
  * version of the last entry.
  */
-const WHOLE = 0x04
+const COMPLETE = 0x04
 const DELETED = 0x01
 
 /** Describes how much of a node delta was written. */
 export interface WrittenDelta {
   /** The reader's version after applying the delta. Unchanged if nothing fit. */
-  readonly reached: number
+  readonly reachedVersion: number
   readonly entryCount: number
 }
 
@@ -46,22 +46,22 @@ export function writeNodeDelta(
   state: NodeState,
   readerVersion: number,
 ): WrittenDelta {
-  const isSnapshot = readerVersion < state.collected
+  const isSnapshot = readerVersion < state.gcWatermark
   const from = isSnapshot ? 0 : readerVersion
   const start = writer.length
-  const tag = digestEntryTag(ITEM.nodeDelta, digestEntry)
-  writer.byte(tag | WHOLE)
+  const tag = buildDigestEntryTag(ITEM.nodeDelta, digestEntry)
+  writer.byte(tag | COMPLETE)
   writeDigestEntry(writer, digestEntry)
   writer.varint(from)
-  writer.varint(state.collected)
-  const { reached, entryCount, isWhole } = writeEntries(writer, state, from)
-  if (isWhole) return { reached: digestEntry.version, entryCount }
-  if (reached === from || (isSnapshot && reached < state.collected)) {
+  writer.varint(state.gcWatermark)
+  const { reachedVersion, entryCount, isComplete } = writeEntries(writer, state, from)
+  if (isComplete) return { reachedVersion: digestEntry.version, entryCount }
+  if (reachedVersion === from || (isSnapshot && reachedVersion < state.gcWatermark)) {
     writer.rewind(start)
-    return { reached: readerVersion, entryCount: 0 }
+    return { reachedVersion: readerVersion, entryCount: 0 }
   }
   writer.patch(start, tag)
-  return { reached, entryCount }
+  return { reachedVersion, entryCount }
 }
 
 /**
@@ -71,38 +71,38 @@ function writeEntries(
   writer: ByteWriter,
   state: NodeState,
   from: number,
-): WrittenDelta & { readonly isWhole: boolean } {
+): WrittenDelta & { readonly isComplete: boolean } {
   let previous = from
   let entryCount = 0
-  if (writer.overflowed) return { reached: from, entryCount, isWhole: false }
-  for (const entry of state.after(from)) {
+  if (writer.overflowed) return { reachedVersion: from, entryCount, isComplete: false }
+  for (const entry of state.entriesAfter(from)) {
     const mark = writer.length
     writer.byte(ITEM.entry | (entry.deleted ? DELETED : 0))
     writeEntry(writer, entry, previous)
     if (writer.overflowed) {
       writer.rewind(mark)
-      return { reached: previous, entryCount, isWhole: false }
+      return { reachedVersion: previous, entryCount, isComplete: false }
     }
     previous = entry.version
     entryCount += 1
   }
-  return { reached: previous, entryCount, isWhole: true }
+  return { reachedVersion: previous, entryCount, isComplete: true }
 }
 
 /** The fields of a node delta that precede its entries. */
-export interface NodeDeltaHead {
+export interface NodeDeltaHeader {
   readonly digestEntry: DigestEntry
-  readonly whole: boolean
+  readonly isComplete: boolean
   readonly from: number
-  readonly collected: number
+  readonly gcWatermark: number
 }
 
-export function readNodeDeltaHead(reader: ByteReader, tag: number): NodeDeltaHead | undefined {
+export function readNodeDeltaHeader(reader: ByteReader, tag: number): NodeDeltaHeader | undefined {
   const digestEntry = readDigestEntry(reader, tag)
   const from = reader.varint()
-  const collected = reader.varint()
+  const gcWatermark = reader.varint()
   if (reader.failed || digestEntry === undefined) return undefined
-  return { digestEntry, whole: (tag & WHOLE) !== 0, from, collected }
+  return { digestEntry, isComplete: (tag & COMPLETE) !== 0, from, gcWatermark }
 }
 
 /**
@@ -115,18 +115,22 @@ export function readNodeDeltaEntry(
   previousVersion: number,
 ): Entry | undefined {
   const entry = readEntry(reader, previousVersion, (tag & DELETED) !== 0)
-  const isSound = !reader.failed && entry.key !== '' && entry.version > previousVersion
-  return isSound && entry.version <= Number.MAX_SAFE_INTEGER ? entry : undefined
+  const isValid = !reader.failed && entry.key !== '' && entry.version > previousVersion
+  return isValid && entry.version <= Number.MAX_SAFE_INTEGER ? entry : undefined
 }
 
 /**
  * Builds a node delta. Returns undefined if the header's versions are inconsistent with the
  * entries.
  */
-export function toNodeDelta(head: NodeDeltaHead, entries: readonly Entry[]): NodeDelta | undefined {
-  const { digestEntry, from, collected } = head
+export function toNodeDelta(
+  header: NodeDeltaHeader,
+  entries: readonly Entry[],
+): NodeDelta | undefined {
+  const { digestEntry, from, gcWatermark } = header
   const reached = entries.at(-1)?.version ?? from
-  const to = head.whole ? digestEntry.version : reached
-  if (to < reached || to > digestEntry.version || collected > digestEntry.version) return undefined
-  return { digestEntry, delta: { from, to, collected, entries } }
+  const to = header.isComplete ? digestEntry.version : reached
+  if (to < reached || to > digestEntry.version || gcWatermark > digestEntry.version)
+    return undefined
+  return { digestEntry, delta: { from, to, gcWatermark, entries } }
 }

@@ -29,12 +29,12 @@ export interface DigestEntry extends Incarnation {
 export const ITEM = { end: 0x00, digestEntry: 0x10, nodeDelta: 0x20, entry: 0x30 } as const
 export const ITEM_MASK = 0xf0
 
-const LIVENESSES = ['alive', 'dead', 'left'] as const satisfies readonly Liveness[]
+const LIVENESS_VALUES = ['alive', 'dead', 'left'] as const satisfies readonly Liveness[]
 const LIVENESS_MASK = 0x03
 
 /** Builds an item tag with the liveness encoded in its low bits. */
-export function digestEntryTag(item: number, digestEntry: DigestEntry): number {
-  return item | LIVENESSES.indexOf(digestEntry.liveness)
+export function buildDigestEntryTag(item: number, digestEntry: DigestEntry): number {
+  return item | LIVENESS_VALUES.indexOf(digestEntry.liveness)
 }
 
 /** Writes the fields that follow the tag. */
@@ -48,7 +48,7 @@ export function writeDigestEntry(writer: ByteWriter, digestEntry: DigestEntry): 
 
 /** Reads the fields that follow the tag. Returns undefined if they are malformed. */
 export function readDigestEntry(reader: ByteReader, tag: number): DigestEntry | undefined {
-  const liveness = LIVENESSES[tag & LIVENESS_MASK]
+  const liveness = LIVENESS_VALUES[tag & LIVENESS_MASK]
   const id = reader.text(NODE_ID_BYTES_MAX)
   const generation = reader.varint()
   const life = reader.varint()

@@ -30,7 +30,7 @@ export const ADDRESS_KEY = '_address'
 export const STARTED_KEY = '_started'
 
 /** Whether the key is reserved for the gossip protocol and hidden from the application. */
-export function isOwnKey(key: string): boolean {
+export function isReservedKey(key: string): boolean {
   return key === ADDRESS_KEY || key === STARTED_KEY
 }
 

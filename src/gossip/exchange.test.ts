@@ -22,10 +22,10 @@ function clusterOf(peerCount: number): { cluster: ClusterState; exchange: Exchan
   const cluster = new ClusterState(self, CONFIG, () => {})
   for (let i = 0; i < peerCount; i++) {
     const entry = { key: ADDRESS_KEY, value: `10.0.1.${i}:8003`, version: 1, deleted: false }
-    const delta = { from: 0, to: 1, collected: 0, entries: [entry] }
+    const delta = { from: 0, to: 1, gcWatermark: 0, entries: [entry] }
     const incarnation = { id: `a-rather-long-node-name-${i}`, generation: 1, life: 0 }
     const digestEntry = { ...incarnation, liveness: 'alive' as const, version: 1, heartbeat: 1 }
-    cluster.absorb({ digestEntry, delta }, 0)
+    cluster.applyNodeDelta({ digestEntry, delta }, 0)
   }
   return { cluster, exchange: new Exchange(cluster, CONFIG, random) }
 }
@@ -52,7 +52,7 @@ test('Exchange: an answer forwards the heartbeat of a third node', () => {
   const [peer] = cluster.peers()
   const heard = { ...(peer?.digestEntry() ?? expect.fail('no peer')), heartbeat: 7 }
   const ask = decodeMessage(exchange.ask(PROOFS, false)) ?? expect.fail('no message')
-  cluster.observe(heard, 100)
+  cluster.applyDigestEntry(heard, 100)
   const [answer] = exchange.answer(PROOFS, ask, 100, Infinity)
   const passedOn = decodeMessage(answer as Uint8Array)?.digestEntries.find(
     ({ id }) => id === heard.id,

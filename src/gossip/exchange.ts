@@ -1,12 +1,12 @@
 import type { Random } from '../std/prng.ts'
 import { randomBelow } from '../std/prng.ts'
 import type { ClusterState } from './cluster-state.ts'
-import { MessageWriter, type ItemTally, type Message, type MessageKind } from './codec.ts'
+import { MessageWriter, type ItemCounters, type Message, type MessageKind } from './codec.ts'
 import type { GossipConfig } from './config.ts'
 import type { DigestEntry } from './digest.ts'
 import { compareIncarnations } from './incarnation.ts'
 import type { LocalNode } from './local-node.ts'
-import { PacketRow, type RowBounds } from './packet-row.ts'
+import { PacketBatch, type BatchLimits } from './packet-batch.ts'
 import type { Peer } from './peer.ts'
 import type { Tombstone } from './tombstones.ts'
 
@@ -31,7 +31,7 @@ const DEATH_NOTICE_MS = 15_000
  */
 export class Exchange {
   /** Counts the items written to outgoing messages. */
-  readonly sent: ItemTally = { digestEntries: 0, entries: 0 }
+  readonly sent: ItemCounters = { digestEntries: 0, entries: 0 }
   private readonly cluster: ClusterState
   private readonly config: GossipConfig
   private readonly random: Random
@@ -47,16 +47,16 @@ export class Exchange {
    * packet size, because the peer limits its answer to the size of the request until it has
    * validated our address.
    */
-  ask(proofs: Proofs, isStranger: boolean): Uint8Array {
-    const room = this.packetRoom()
-    const writer = new MessageWriter({ kind: 'ask', ...proofs }, room, this.sent)
+  ask(proofs: Proofs, isFirstContact: boolean): Uint8Array {
+    const payloadBytes = this.getPayloadBytesMax()
+    const writer = new MessageWriter({ kind: 'ask', ...proofs }, payloadBytes, this.sent)
     this.writeDigest(writer)
-    if (isStranger) writer.pad(room)
+    if (isFirstContact) writer.pad(payloadBytes)
     return writer.finish()
   }
 
   /** Builds the full digest that starts a sync over a stream. */
-  syncAsk(): Uint8Array {
+  buildSyncAsk(): Uint8Array {
     const writer = new MessageWriter(
       { kind: 'sync-ask', proof: 0, echo: 0 },
       this.config.syncBytesMax,
@@ -64,7 +64,7 @@ export class Exchange {
     )
     this.writeDigest(writer)
     for (const tombstone of this.cluster.tombstones.values()) {
-      writer.digestEntry(deathNotice(tombstone))
+      writer.digestEntry(buildDeathNotice(tombstone))
     }
     return writer.finish()
   }
@@ -74,37 +74,37 @@ export class Exchange {
    * validated.
    */
   answer(proofs: Proofs, ask: Message, nowMs: number, bytesMax: number): Uint8Array[] {
-    const room = this.packetRoom()
+    const payloadBytes = this.getPayloadBytesMax()
     const isBounded = bytesMax !== Infinity
-    const row = new PacketRow(
+    const batch = new PacketBatch(
       { kind: 'answer', ...proofs },
       {
-        bytesMax: Math.min(room, bytesMax),
+        bytesMax: Math.min(payloadBytes, bytesMax),
         packetsMax: isBounded ? 1 : this.config.packetsPerAnswerMax,
       },
       this.sent,
     )
-    this.reconcile(row, ask, nowMs)
-    return row.finish()
+    this.reconcile(batch, ask, nowMs)
+    return batch.finish()
   }
 
   /** Builds the packets with the changes that the responder is missing, if any. */
   push(proofs: Proofs, answer: Message): Uint8Array[] {
-    const row = new PacketRow({ kind: 'push', ...proofs }, this.answerBounds(), this.sent)
-    for (const digestEntry of answer.digestEntries) this.writeMissing(row, digestEntry)
-    return row.isEmpty ? [] : row.finish()
+    const batch = new PacketBatch({ kind: 'push', ...proofs }, this.getAnswerLimits(), this.sent)
+    for (const digestEntry of answer.digestEntries) this.writeMissing(batch, digestEntry)
+    return batch.isEmpty ? [] : batch.finish()
   }
 
-  syncAnswer(ask: Message, nowMs: number): Uint8Array | undefined {
-    const row = this.streamRow('sync-answer')
-    this.reconcile(row, ask, nowMs)
-    return row.finish()[0]
+  buildSyncAnswer(ask: Message, nowMs: number): Uint8Array | undefined {
+    const batch = this.createStreamBatch('sync-answer')
+    this.reconcile(batch, ask, nowMs)
+    return batch.finish()[0]
   }
 
-  syncPush(answer: Message): Uint8Array | undefined {
-    const row = this.streamRow('sync-push')
-    for (const digestEntry of answer.digestEntries) this.writeMissing(row, digestEntry)
-    return row.isEmpty ? undefined : row.finish()[0]
+  buildSyncPush(answer: Message): Uint8Array | undefined {
+    const batch = this.createStreamBatch('sync-push')
+    for (const digestEntry of answer.digestEntries) this.writeMissing(batch, digestEntry)
+    return batch.isEmpty ? undefined : batch.finish()[0]
   }
 
   /**
@@ -126,51 +126,53 @@ export class Exchange {
     if (isComplete) writer.markComplete()
   }
 
-  private reconcile(row: PacketRow, ask: Message, nowMs: number): void {
-    const asked = latestById(ask.digestEntries)
-    this.writeDigestEntries(row, asked, nowMs)
-    for (const digestEntry of asked.values()) this.writeMissing(row, digestEntry)
+  private reconcile(batch: PacketBatch, ask: Message, nowMs: number): void {
+    const remoteDigest = indexLatestById(ask.digestEntries)
+    this.writeDigestEntries(batch, remoteDigest, nowMs)
+    for (const digestEntry of remoteDigest.values()) this.writeMissing(batch, digestEntry)
     if (!ask.complete) return
     for (const node of this.nodes()) {
-      if (!asked.has(node.id) && node.digestEntry().heartbeat > 0) {
-        row.nodeDelta(node.digestEntry(), node.state, 0)
+      if (!remoteDigest.has(node.id) && node.digestEntry().heartbeat > 0) {
+        batch.writeNodeDelta(node.digestEntry(), node.state, 0)
       }
     }
   }
 
   private writeDigestEntries(
-    row: PacketRow,
-    asked: ReadonlyMap<string, DigestEntry>,
+    batch: PacketBatch,
+    remoteDigest: ReadonlyMap<string, DigestEntry>,
     nowMs: number,
   ): void {
     for (const node of this.nodes()) {
-      const theirs = asked.get(node.id)
-      if (theirs === undefined || isWorthTelling(node.digestEntry(), theirs))
-        row.digestEntry(node.digestEntry())
+      const theirs = remoteDigest.get(node.id)
+      if (theirs === undefined || shouldSendDigestEntry(node.digestEntry(), theirs))
+        batch.digestEntry(node.digestEntry())
     }
-    for (const theirs of asked.values()) {
+    for (const theirs of remoteDigest.values()) {
       const tombstone = this.cluster.tombstones.get(theirs.id)
-      if (this.cluster.isNewcomer(theirs, nowMs))
-        row.digestEntry({ ...theirs, version: 0, heartbeat: 0 })
+      if (this.cluster.isNewPeer(theirs, nowMs))
+        batch.digestEntry({ ...theirs, version: 0, heartbeat: 0 })
       else if (tombstone !== undefined && this.cluster.tombstones.covers(theirs.id, theirs)) {
-        if (theirs.liveness === 'alive') row.digestEntry(deathNotice(tombstone))
+        if (theirs.liveness === 'alive') batch.digestEntry(buildDeathNotice(tombstone))
       }
     }
     for (const tombstone of this.cluster.tombstones.values()) {
-      const isNews = nowMs - tombstone.since < DEATH_NOTICE_MS
-      if (isNews && !asked.has(tombstone.id)) row.digestEntry(deathNotice(tombstone))
+      const isRecent = nowMs - tombstone.since < DEATH_NOTICE_MS
+      if (isRecent && !remoteDigest.has(tombstone.id))
+        batch.digestEntry(buildDeathNotice(tombstone))
     }
   }
 
-  private writeMissing(row: PacketRow, theirs: DigestEntry): void {
+  private writeMissing(batch: PacketBatch, theirs: DigestEntry): void {
     const ours = this.cluster.node(theirs.id)
     if (ours === undefined) return
     const digestEntry = ours.digestEntry()
     if (digestEntry.liveness !== 'alive' || compareIncarnations(theirs, digestEntry) > 0) return
-    const isCopy = theirs.liveness === 'alive' && theirs.generation === digestEntry.generation
-    if (!isCopy && digestEntry.heartbeat === 0) return
-    const readerVersion = isCopy ? theirs.version : 0
-    if (readerVersion < digestEntry.version) row.nodeDelta(digestEntry, ours.state, readerVersion)
+    const hasReplica = theirs.liveness === 'alive' && theirs.generation === digestEntry.generation
+    if (!hasReplica && digestEntry.heartbeat === 0) return
+    const readerVersion = hasReplica ? theirs.version : 0
+    if (readerVersion < digestEntry.version)
+      batch.writeNodeDelta(digestEntry, ours.state, readerVersion)
   }
 
   private *nodes(): Generator<LocalNode | Peer> {
@@ -178,17 +180,17 @@ export class Exchange {
     yield* this.cluster.peers()
   }
 
-  private packetRoom(): number {
+  private getPayloadBytesMax(): number {
     return this.config.packetBytesMax - this.config.packetOverheadBytes
   }
 
-  private answerBounds(): RowBounds {
-    return { bytesMax: this.packetRoom(), packetsMax: this.config.packetsPerAnswerMax }
+  private getAnswerLimits(): BatchLimits {
+    return { bytesMax: this.getPayloadBytesMax(), packetsMax: this.config.packetsPerAnswerMax }
   }
 
-  private streamRow(kind: MessageKind): PacketRow {
-    const bounds = { bytesMax: this.config.syncBytesMax, packetsMax: 1 }
-    return new PacketRow({ kind, proof: 0, echo: 0 }, bounds, this.sent)
+  private createStreamBatch(kind: MessageKind): PacketBatch {
+    const limits = { bytesMax: this.config.syncBytesMax, packetsMax: 1 }
+    return new PacketBatch({ kind, proof: 0, echo: 0 }, limits, this.sent)
   }
 }
 
@@ -196,7 +198,7 @@ export class Exchange {
  * Indexes digest entries by node ID. A message may contain both a dead incarnation and the current
  * one, in which case the newer wins.
  */
-function latestById(digestEntries: readonly DigestEntry[]): ReadonlyMap<string, DigestEntry> {
+function indexLatestById(digestEntries: readonly DigestEntry[]): ReadonlyMap<string, DigestEntry> {
   const latest = new Map<string, DigestEntry>()
   for (const digestEntry of digestEntries) {
     const other = latest.get(digestEntry.id)
@@ -211,7 +213,7 @@ function latestById(digestEntries: readonly DigestEntry[]): ReadonlyMap<string, 
  * Whether to send our digest entry: it is newer than the peer's, or shows that we are missing
  * changes.
  */
-function isWorthTelling(ours: DigestEntry, theirs: DigestEntry): boolean {
+function shouldSendDigestEntry(ours: DigestEntry, theirs: DigestEntry): boolean {
   if (ours.generation !== theirs.generation) return ours.generation > theirs.generation
   return (
     ours.heartbeat > theirs.heartbeat ||
@@ -223,6 +225,6 @@ function isWorthTelling(ours: DigestEntry, theirs: DigestEntry): boolean {
 }
 
 /** Builds the digest entry that announces that a node is dead or has left. */
-function deathNotice({ id, generation, life, left }: Tombstone): DigestEntry {
+function buildDeathNotice({ id, generation, life, left }: Tombstone): DigestEntry {
   return { id, generation, life, liveness: left ? 'left' : 'dead', version: 0, heartbeat: 0 }
 }

@@ -15,29 +15,29 @@ function heardEvery(gapsMs: readonly number[]): FailureDetector {
   let nowMs = 0
   for (let i = 0; i < 200; i++) {
     nowMs += gapsMs[i % gapsMs.length] as number
-    detector.heard(nowMs)
+    detector.recordHeartbeat(nowMs)
   }
   return detector
 }
 
 test('FailureDetector: uses the minimum timeout for a peer with regular heartbeats', () => {
-  expect(heardEvery([100]).toleratedMs(1)).toBe(config.unreachableAfterMinMs)
+  expect(heardEvery([100]).getTimeoutMs(1)).toBe(config.unreachableAfterMinMs)
 })
 
 test('FailureDetector: raises the timeout for a peer with irregular heartbeats, up to the maximum', () => {
-  const halting = heardEvery([200, 1_000]).toleratedMs(1)
+  const halting = heardEvery([200, 1_000]).getTimeoutMs(1)
   expect(halting).toBeGreaterThan(config.unreachableAfterMinMs)
-  expect(heardEvery([100, 5_000]).toleratedMs(1)).toBe(config.unreachableAfterMaxMs)
+  expect(heardEvery([100, 5_000]).getTimeoutMs(1)).toBe(config.unreachableAfterMaxMs)
 })
 
 test('LocalHealth: late ticks raise the timeout multiplier and on-time ticks lower it', () => {
   const health = new LocalHealth(100)
-  for (let i = 0; i < 50; i++) health.ticked(500)
-  expect(health.patience).toBe(3)
-  health.ticked(1)
-  expect(health.patience).toBeGreaterThan(2.9)
-  for (let i = 0; i < 200; i++) health.ticked(1)
-  expect(health.patience).toBe(1)
+  for (let i = 0; i < 50; i++) health.recordTick(500)
+  expect(health.timeoutMultiplier).toBe(3)
+  health.recordTick(1)
+  expect(health.timeoutMultiplier).toBeGreaterThan(2.9)
+  for (let i = 0; i < 200; i++) health.recordTick(1)
+  expect(health.timeoutMultiplier).toBe(1)
 })
 
 test('AwakeClock: counts a stall as one interval and a backward jump as zero', () => {
@@ -48,5 +48,5 @@ test('AwakeClock: counts a stall as one interval and a backward jump as zero', (
   expect(clock.nowMs).toBe(1_000)
   expect(clock.observe(60_000)).toBe(true)
   expect(clock.nowMs).toBe(1_000)
-  expect(clock.toNow(1_050)).toBe(60_050)
+  expect(clock.toHostTime(1_050)).toBe(60_050)
 })

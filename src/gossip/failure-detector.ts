@@ -1,7 +1,7 @@
 import type { GossipConfig } from './config.ts'
 
 /** The EWMA smoothing factor. The averages cover roughly the last 20 heartbeat intervals. */
-const WEIGHT = 0.05
+const EWMA_ALPHA = 0.05
 /** The timeout is the mean heartbeat interval plus this many mean deviations. */
 const DEVIATIONS = 12
 
@@ -18,41 +18,44 @@ const DEVIATIONS = 12
  */
 export class FailureDetector {
   private readonly config: GossipConfig
-  private lastHeard: number
+  private lastHeartbeatMs: number
   private meanGapMs: number
   private deviationMs = 0
 
   constructor(config: GossipConfig, nowMs: number) {
     this.config = config
-    this.lastHeard = nowMs
+    this.lastHeartbeatMs = nowMs
     this.meanGapMs = config.intervalMs
   }
 
-  heard(nowMs: number): void {
-    const gap = nowMs - this.lastHeard
-    this.deviationMs += WEIGHT * (Math.abs(gap - this.meanGapMs) - this.deviationMs)
-    this.meanGapMs += WEIGHT * (gap - this.meanGapMs)
-    this.lastHeard = nowMs
+  recordHeartbeat(nowMs: number): void {
+    const gap = nowMs - this.lastHeartbeatMs
+    this.deviationMs += EWMA_ALPHA * (Math.abs(gap - this.meanGapMs) - this.deviationMs)
+    this.meanGapMs += EWMA_ALPHA * (gap - this.meanGapMs)
+    this.lastHeartbeatMs = nowMs
   }
 
-  silenceMs(nowMs: number): number {
-    return nowMs - this.lastHeard
+  sinceHeartbeatMs(nowMs: number): number {
+    return nowMs - this.lastHeartbeatMs
   }
 
   /**
    * Returns how long the peer may go without a heartbeat before it is marked unreachable.
    * `timeoutMultiplier` is at least 1, and higher when the local node is overloaded.
    */
-  toleratedMs(patience: number): number {
+  getTimeoutMs(timeoutMultiplier: number): number {
     const { unreachableAfterMinMs, unreachableAfterMaxMs } = this.config
-    const usual = this.meanGapMs + DEVIATIONS * this.deviationMs
-    return patience * Math.min(Math.max(usual, unreachableAfterMinMs), unreachableAfterMaxMs)
+    const estimateMs = this.meanGapMs + DEVIATIONS * this.deviationMs
+    return (
+      timeoutMultiplier *
+      Math.min(Math.max(estimateMs, unreachableAfterMinMs), unreachableAfterMaxMs)
+    )
   }
 }
 
 /** A tick delayed by more than this many intervals indicates that the local node is overloaded. */
 const LATE_INTERVALS = 2
-const PATIENCE_MAX = 3
+const TIMEOUT_MULTIPLIER_MAX = 3
 
 /**
  * Tracks how overloaded the local node is. Late ticks raise the multiplier applied to heartbeat
@@ -61,18 +64,18 @@ const PATIENCE_MAX = 3
  */
 export class LocalHealth {
   private readonly lateMs: number
-  private current = 1
+  private multiplier = 1
 
   constructor(intervalMs: number) {
     this.lateMs = LATE_INTERVALS * intervalMs
   }
 
-  get patience(): number {
-    return this.current
+  get timeoutMultiplier(): number {
+    return this.multiplier
   }
 
-  ticked(latenessMs: number): void {
+  recordTick(latenessMs: number): void {
     const step = latenessMs > this.lateMs ? 0.5 : -0.02
-    this.current = Math.min(PATIENCE_MAX, Math.max(1, this.current + step))
+    this.multiplier = Math.min(TIMEOUT_MULTIPLIER_MAX, Math.max(1, this.multiplier + step))
   }
 }

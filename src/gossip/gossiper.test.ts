@@ -169,7 +169,7 @@ test('Gossiper: peers acknowledge a leave notice and the node stays marked as le
   const { cluster, first } = pair()
   first.leave(cluster.nowMs)
   cluster.run(200)
-  expect(first.farewellsHeard).toBe(1)
+  expect(first.leaveAckCount).toBe(1)
   cluster.run(10_000)
   expect(cluster.events.get('n2')?.map(({ type }) => type)).toEqual(['joined', 'left'])
 })
@@ -222,15 +222,18 @@ test('Gossiper: ignores the contents of a digest from an unvalidated address', (
 test.each([
   ['ticks late', 500, ['joined']],
   ['ticks on time', 0, ['joined', 'unreachable']],
-])('Gossiper: failure detection after six seconds without heartbeats on a node that %s', (_what, latenessMs, types) => {
-  const { cluster, first } = pair()
-  for (const end = cluster.nowMs + 6_000; cluster.nowMs < end;) {
-    cluster.nowMs = first.deadline + latenessMs
-    first.tick(cluster.nowMs)
-    cluster.sent.length = 0
-  }
-  expect(cluster.events.get('n1')?.map(({ type }) => type)).toEqual(types)
-})
+])(
+  'Gossiper: failure detection after six seconds without heartbeats on a node that %s',
+  (_what, latenessMs, types) => {
+    const { cluster, first } = pair()
+    for (const end = cluster.nowMs + 6_000; cluster.nowMs < end;) {
+      cluster.nowMs = first.deadline + latenessMs
+      first.tick(cluster.nowMs)
+      cluster.sent.length = 0
+    }
+    expect(cluster.events.get('n1')?.map(({ type }) => type)).toEqual(types)
+  },
+)
 
 test('Gossiper: 100,000 malicious packets do not change the state', () => {
   const { cluster, first } = pair()
@@ -327,15 +330,15 @@ test.each([
 test('Gossiper: getExpiryTime returns the time at which an unreachable peer is removed', () => {
   const { cluster, first } = pair()
   cluster.run(1_000)
-  expect(first.forgottenAt('n2')).toBeUndefined()
-  expect(first.forgottenAt('unknown')).toBeUndefined()
+  expect(first.getExpiryTime('n2')).toBeUndefined()
+  expect(first.getExpiryTime('unknown')).toBeUndefined()
   cluster.cut.add(addressOf('n2'))
   while (first.cluster.peer('n2')?.status === 'reachable') cluster.run(10)
-  const forgottenAt = first.forgottenAt('n2') ?? 0
+  const forgottenAt = first.getExpiryTime('n2') ?? 0
   expect(Math.abs(forgottenAt - cluster.nowMs - DEFAULT_GOSSIP.forgetAfterMs)).toBeLessThan(200)
   cluster.run(forgottenAt - cluster.nowMs - 200)
   expect(first.cluster.peer('n2')?.status).toBe('unreachable')
   cluster.run(1_000)
   expect(first.cluster.peer('n2')).toBeUndefined()
-  expect(first.forgottenAt('n2')).toBeUndefined()
+  expect(first.getExpiryTime('n2')).toBeUndefined()
 })

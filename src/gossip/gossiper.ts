@@ -4,15 +4,15 @@ import { randomBelow, type Random } from '../std/prng.ts'
 import { AddressProof } from './address-proof.ts'
 import { AwakeClock } from './awake-clock.ts'
 import { ClusterState } from './cluster-state.ts'
-import { decodeMessage, type ItemTally, type Message } from './codec.ts'
+import { decodeMessage, type ItemCounters, type Message } from './codec.ts'
 import { checkGossipConfig, NODES_MAX, type GossipConfig } from './config.ts'
 import type { MembershipEvent } from './events.ts'
 import { Exchange } from './exchange.ts'
 import { LocalHealth } from './failure-detector.ts'
 import { IdClaim } from './id-claim.ts'
 import { LocalNode } from './local-node.ts'
-import { PeerWalk } from './peer-walk.ts'
-import { Rejoin } from './rejoin.ts'
+import { PeerSelector } from './peer-selector.ts'
+import { RejoinScheduler } from './rejoin-scheduler.ts'
 
 /** The I/O operations that the host provides to a Gossiper. */
 export interface GossipHost {
@@ -35,13 +35,13 @@ export interface GossiperOptions {
 }
 
 /** The number of peers that a leaving node notifies immediately, before its process exits. */
-const FAREWELLS = 5
+const LEAVE_FANOUT = 5
 const CONTACTS_MAX = 64
-const REFLECTING_MAX = 256
+const LOOPED_ADDRESSES_MAX = 256
 /** Tolerance for timers that fire slightly early and for floating-point rounding. */
-const EARLY_MS = 1
+const TIMER_SLACK_MS = 1
 /** A node with peers expects to receive a datagram within this many intervals. */
-const HEARING_INTERVALS = 5
+const RECEIVE_TIMEOUT_INTERVALS = 5
 
 /**
  * The sans-I/O gossip state machine of one node. It takes bytes and `nowMs` as input and acts by
@@ -52,7 +52,7 @@ const HEARING_INTERVALS = 5
 export class Gossiper {
   readonly cluster: ClusterState
   readonly counts = { packetsIn: 0, packetsOut: 0, bytesIn: 0, bytesOut: 0, dropped: 0, syncs: 0 }
-  readonly received: ItemTally = { digestEntries: 0, entries: 0 }
+  readonly received: ItemCounters = { digestEntries: 0, entries: 0 }
   private readonly config: GossipConfig
   private readonly random: Random
   private readonly host: GossipHost
@@ -60,23 +60,23 @@ export class Gossiper {
   private readonly health: LocalHealth
   private readonly proof: AddressProof
   private readonly exchange: Exchange
-  private readonly rejoin: Rejoin
-  private readonly walk: PeerWalk
+  private readonly rejoin: RejoinScheduler
+  private readonly peerSelector: PeerSelector
   private readonly claim: IdClaim
   /**
    * The latest proof received from each address, to be echoed back. Evicts the oldest entry first.
    */
   private readonly echoes = new Map<string, number>()
   /** The addresses of the peers that acknowledged the local node's leave notice. */
-  private readonly farewellHeardBy = new Set<string>()
+  private readonly leaveAckedBy = new Set<string>()
   /** Join addresses that were contacted and do not belong to a known peer. */
   private sought: readonly string[] = []
   /** Join addresses that loop back to this node through NAT, such as a Kubernetes Service IP. */
-  private readonly reflecting = new BoundedSet<string>(REFLECTING_MAX)
+  private readonly loopedAddresses = new BoundedSet<string>(LOOPED_ADDRESSES_MAX)
   private nextTick = 0
-  private syncUntil = -1
+  private syncDeadlineMs = -1
   /** When the last datagram from another node arrived. */
-  private heardAt: number
+  private lastReceivedMs: number
 
   constructor({ id, config, random, host }: GossiperOptions, nowMs: number) {
     checkGossipConfig(config)
@@ -84,7 +84,7 @@ export class Gossiper {
     this.random = random
     this.host = host
     this.clock = new AwakeClock(nowMs, config.intervalMs)
-    this.heardAt = this.clock.nowMs
+    this.lastReceivedMs = this.clock.nowMs
     this.health = new LocalHealth(config.intervalMs)
     // Proofs expire before a dead peer is removed, so a replayed packet cannot resurrect it.
     this.proof = new AddressProof(random, config.forgetAfterMs / 2)
@@ -92,37 +92,37 @@ export class Gossiper {
       this.host.event(event)
     })
     this.exchange = new Exchange(this.cluster, config, random)
-    this.rejoin = new Rejoin(this.cluster, config, random)
-    this.walk = new PeerWalk(random)
+    this.rejoin = new RejoinScheduler(this.cluster, config, random)
+    this.peerSelector = new PeerSelector(random)
     this.claim = new IdClaim(id, config)
     if (config.join.length === 0) this.cluster.self.claim()
   }
 
   /** When to call `tick` next. */
   get deadline(): number {
-    return this.clock.toNow(this.nextTick)
+    return this.clock.toHostTime(this.nextTick)
   }
 
-  get sent(): Readonly<ItemTally> {
+  get sent(): Readonly<ItemCounters> {
     return this.exchange.sent
   }
 
   /** The number of peers that acknowledged the local node's leave notice. */
-  get farewellsHeard(): number {
-    return this.farewellHeardBy.size
+  get leaveAckCount(): number {
+    return this.leaveAckedBy.size
   }
 
   /** Whether datagrams from other nodes are arriving. Becomes false before any peer times out. */
-  get isHearing(): boolean {
+  get isReceiving(): boolean {
     const { unreachableAfterMinMs, intervalMs } = this.config
-    const toleratedMs = Math.max(unreachableAfterMinMs / 2, HEARING_INTERVALS * intervalMs)
-    return this.clock.nowMs - this.heardAt <= toleratedMs
+    const timeoutMs = Math.max(unreachableAfterMinMs / 2, RECEIVE_TIMEOUT_INTERVALS * intervalMs)
+    return this.clock.nowMs - this.lastReceivedMs <= timeoutMs
   }
 
   /**
    * Returns every address where another node may be running: peers, dead nodes and join addresses.
    */
-  otherAddresses(): string[] {
+  getCandidateAddresses(): string[] {
     const peers = [...this.cluster.peers()].filter(({ status }) => status !== 'left')
     const addresses = peers.map(({ address }) => address)
     return [...new Set([...addresses, ...this.rejoin.deadAddresses(), ...this.sought])]
@@ -131,25 +131,25 @@ export class Gossiper {
   /**
    * Returns when the peer will be removed, on the host's clock, or undefined if it is reachable.
    */
-  forgottenAt(id: string): number | undefined {
+  getExpiryTime(id: string): number | undefined {
     const peer = this.cluster.peer(id)
     if (peer === undefined || peer.status === 'reachable') return undefined
-    return this.clock.toNow(peer.since + this.config.forgetAfterMs)
+    return this.clock.toHostTime(peer.since + this.config.forgetAfterMs)
   }
 
   /**
    * While this node waits to claim its ID, the address of the live process that currently holds it.
    */
   get idHolder(): string | undefined {
-    return this.cluster.self.isClaimed ? undefined : this.claim.holderAt(this.clock.nowMs)
+    return this.cluster.self.isClaimed ? undefined : this.claim.getHolder(this.clock.nowMs)
   }
 
   /**
    * Claims the ID without waiting for a peer's answer, unless another live process is known to hold
    * it.
    */
-  beginAlone(): void {
-    this.claim.beginAlone()
+  bootstrap(): void {
+    this.claim.bootstrap()
   }
 
   /** Sets a local key. Returns false if the per-node key limit has been reached. */
@@ -166,20 +166,20 @@ export class Gossiper {
    * or the shutdown deadline passes.
    */
   leave(nowMs: number): void {
-    this.observeTime(nowMs)
+    this.advanceClock(nowMs)
     this.cluster.self.leave()
-    for (let i = 0; i < FAREWELLS; i++) this.visitPeer()
+    for (let i = 0; i < LEAVE_FANOUT; i++) this.gossipWithNextPeer()
   }
 
   /** Contacts candidate node addresses, skipping those that this node already gossips with. */
   contact(addresses: readonly string[], nowMs: number): void {
-    this.observeTime(nowMs)
-    const inTouch = this.rejoin.addressesInTouch()
-    const missing = addresses.filter((address) => !inTouch.has(address))
+    this.advanceClock(nowMs)
+    const connected = this.rejoin.getConnectedAddresses()
+    const missing = addresses.filter((address) => !connected.has(address))
     const start = randomBelow(this.random, Math.max(1, missing.length))
     const chosen = [...missing.slice(start), ...missing.slice(0, start)].slice(0, CONTACTS_MAX)
     this.sought = chosen
-    for (const address of chosen) this.seek(address)
+    for (const address of chosen) this.contactJoinAddress(address)
     // Contact the ID's holder directly to get an up-to-date answer and to tell it our address.
     const { idHolder: holder = '' } = this
     if (holder === '') return
@@ -190,20 +190,20 @@ export class Gossiper {
 
   tick(hostMs: number): void {
     const latenessMs = hostMs - this.deadline
-    if (!this.observeTime(hostMs)) this.health.ticked(latenessMs)
+    if (!this.advanceClock(hostMs)) this.health.recordTick(latenessMs)
     const { nowMs } = this.clock
-    if (nowMs < this.nextTick - EARLY_MS) return
+    if (nowMs < this.nextTick - TIMER_SLACK_MS) return
     const { self } = this.cluster
     // Stop heartbeating if nothing is being received. A node that can only send must not appear
     // alive, or its peers would relay requests to it and wait for responses.
-    if (this.isHearing) self.beat()
-    self.collect(nowMs)
-    this.cluster.judge(nowMs, this.health.patience)
-    if (!self.isClaimed && this.claim.isDue(nowMs)) this.takeId()
-    this.takeNextIncarnation(nowMs)
-    this.resolveRivalry()
-    this.visitPeer()
-    if (!self.hasLeft) this.reachOut(nowMs)
+    if (this.isReceiving) self.incrementHeartbeat()
+    self.collectTombstones(nowMs)
+    this.cluster.detectFailures(nowMs, this.health.timeoutMultiplier)
+    if (!self.isClaimed && this.claim.canClaim(nowMs)) this.claimId()
+    this.refuteIfNeeded(nowMs)
+    this.resolveIdConflict()
+    this.gossipWithNextPeer()
+    if (!self.hasLeft) this.retryLostPeers(nowMs)
     const stepMs = this.config.intervalMs / this.config.exchangesPerInterval
     // Add jitter so that nodes that started together do not stay synchronized.
     this.nextTick = nowMs + stepMs * (0.9 + 0.2 * this.random())
@@ -211,32 +211,32 @@ export class Gossiper {
 
   /** Processes a datagram, which may come from an untrusted source. */
   receivePacket(from: string, bytes: Uint8Array, nowMs: number): void {
-    this.observeTime(nowMs)
+    this.advanceClock(nowMs)
     this.counts.packetsIn += 1
     this.counts.bytesIn += bytes.length
-    const message = this.read(bytes)
+    const message = this.decode(bytes)
     if (message === undefined) this.counts.dropped += 1
     else this.dispatch(from, message, bytes.length)
   }
 
   /** Processes a message received on a stream. Returns the reply, if any. */
   receiveSync(bytes: Uint8Array, nowMs: number): Uint8Array | undefined {
-    this.observeTime(nowMs)
-    const message = this.read(bytes)
+    this.advanceClock(nowMs)
+    const message = this.decode(bytes)
     if (message === undefined) this.counts.dropped += 1
     else if (message.kind === 'sync-ask') {
-      this.absorb(message)
-      return this.exchange.syncAnswer(message, this.clock.nowMs)
+      this.applyMessage(message)
+      return this.exchange.buildSyncAnswer(message, this.clock.nowMs)
     } else if (message.kind === 'sync-answer') {
-      this.absorb(message)
-      this.syncUntil = -1
-      return this.exchange.syncPush(message)
-    } else if (message.kind === 'sync-push') this.absorb(message)
+      this.applyMessage(message)
+      this.syncDeadlineMs = -1
+      return this.exchange.buildSyncPush(message)
+    } else if (message.kind === 'sync-push') this.applyMessage(message)
     else this.counts.dropped += 1
     return undefined
   }
 
-  private read(bytes: Uint8Array): Message | undefined {
+  private decode(bytes: Uint8Array): Message | undefined {
     const message = decodeMessage(bytes)
     this.received.digestEntries += message?.digestEntries.length ?? 0
     for (const { delta } of message?.nodeDeltas ?? []) this.received.entries += delta.entries.length
@@ -244,24 +244,24 @@ export class Gossiper {
   }
 
   private dispatch(from: string, message: Message, bytes: number): void {
-    if (this.isReflection(message)) return
-    this.heardAt = this.clock.nowMs
-    const isProven = this.proof.accepts(from, message.echo, this.clock.nowMs)
+    if (this.isLoopedBack(message)) return
+    this.lastReceivedMs = this.clock.nowMs
+    const isValidated = this.proof.verify(from, message.echo, this.clock.nowMs)
     // Ignore the contents of a packet from an unvalidated address, since it may be replayed or
     // spoofed. The answer is no larger than the request and carries a proof for the sender to echo.
     if (message.kind === 'ask') {
-      if (isProven) this.absorb(message)
-      this.answer(from, message, isProven ? Infinity : bytes)
-    } else if (!isProven || (message.kind !== 'answer' && message.kind !== 'push')) {
+      if (isValidated) this.applyMessage(message)
+      this.answer(from, message, isValidated ? Infinity : bytes)
+    } else if (!isValidated || (message.kind !== 'answer' && message.kind !== 'push')) {
       this.counts.dropped += 1
     } else {
-      this.absorb(message)
-      if (message.kind === 'answer') this.conclude(from, message)
+      this.applyMessage(message)
+      if (message.kind === 'answer') this.handleAnswer(from, message)
     }
-    if (!isProven) return
-    this.noteAsker(from, message)
-    this.remember(from, message.proof)
-    this.considerSync(from, message)
+    if (!isValidated) return
+    this.reportIdProbe(from, message)
+    this.storeProof(from, message.proof)
+    this.syncIfBehind(from, message)
   }
 
   /**
@@ -269,13 +269,13 @@ export class Gossiper {
    * Datagrams from one source port keep reaching the same node, but each stream may reach a
    * different one.
    */
-  private seek(address: string): void {
-    const isReflecting = this.reflecting.has(address)
+  private contactJoinAddress(address: string): void {
+    const isLooped = this.loopedAddresses.has(address)
     // A stream carries the full digest, so an ID missing from the answer is unknown to that peer.
-    if (isReflecting || !this.cluster.self.isClaimed) {
-      this.host.requestSync(address, this.exchange.syncAsk())
+    if (isLooped || !this.cluster.self.isClaimed) {
+      this.host.requestSync(address, this.exchange.buildSyncAsk())
     }
-    if (!isReflecting) this.ask(address)
+    if (!isLooped) this.ask(address)
   }
 
   /**
@@ -283,31 +283,32 @@ export class Gossiper {
    * entry, and only this process can have issued the proof, which also identifies the address that
    * the packet was sent to.
    */
-  private isReflection({ kind, digestEntries: [sender], proof }: Message): boolean {
+  private isLoopedBack({ kind, digestEntries: [sender], proof }: Message): boolean {
     const { self } = this.cluster
     const { generation } = self.digestEntry()
     if (kind !== 'ask' || sender?.id !== self.id || sender.generation !== generation) {
       return false
     }
     const { nowMs } = this.clock
-    const address = this.sought.find((sought) => this.proof.accepts(sought, proof, nowMs))
+    const address = this.sought.find((candidate) => this.proof.verify(candidate, proof, nowMs))
     if (address === undefined) return false
-    if (this.reflecting.add(address)) {
+    if (this.loopedAddresses.add(address)) {
       this.host.event({ type: 'reflected', id: self.id, address })
     }
     return true
   }
 
-  private conclude(from: string, answer: Message): void {
-    this.noteFarewell(from, answer)
+  private handleAnswer(from: string, answer: Message): void {
+    this.recordLeaveAck(from, answer)
     this.sendAll(from, this.exchange.push(this.proofs(from, answer.proof), answer))
   }
 
-  private absorb(message: Message): void {
+  private applyMessage(message: Message): void {
     const { nowMs } = this.clock
-    if (!this.cluster.self.isClaimed) return this.noteHolder(message)
-    for (const digestEntry of message.digestEntries) this.cluster.observe(digestEntry, nowMs)
-    for (const nodeDelta of message.nodeDeltas) this.cluster.absorb(nodeDelta, nowMs)
+    if (!this.cluster.self.isClaimed) return this.trackIdHolder(message)
+    for (const digestEntry of message.digestEntries)
+      this.cluster.applyDigestEntry(digestEntry, nowMs)
+    for (const nodeDelta of message.nodeDeltas) this.cluster.applyNodeDelta(nodeDelta, nowMs)
   }
 
   private answer(from: string, ask: Message, bytesMax: number): void {
@@ -316,55 +317,55 @@ export class Gossiper {
   }
 
   /** Until its ID is claimed, a node inspects messages only for information about that ID. */
-  private noteHolder(message: Message): void {
-    this.claim.heard(message, this.clock.nowMs)
-    if (this.idHolder === undefined) this.cluster.self.hearAll(message)
+  private trackIdHolder(message: Message): void {
+    this.claim.handleMessage(message, this.clock.nowMs)
+    if (this.idHolder === undefined) this.cluster.self.observeMessage(message)
   }
 
   /** Reports another process that is probing for this node's ID but has not claimed it. */
-  private noteAsker(from: string, { kind, digestEntries: [sender] }: Message): void {
+  private reportIdProbe(from: string, { kind, digestEntries: [sender] }: Message): void {
     const { self } = this.cluster
     if (kind !== 'ask' || !self.isClaimed || sender?.id !== self.id) return
     if (sender.generation !== 0) return
     this.host.event({ type: 'rival', id: self.id, address: from, outcome: 'keeps' })
   }
 
-  private takeId(): void {
+  private claimId(): void {
     const { self } = this.cluster
     self.claim()
     const { id, generation, life } = self
     this.host.event({ type: 'claimed', id, generation, life })
-    this.rejoin.hurry()
+    this.rejoin.scheduleJoinNow()
   }
 
   /**
    * Resolves an ID conflict: the process that started first keeps the ID and the other one leaves.
    */
-  private resolveRivalry(): void {
+  private resolveIdConflict(): void {
     const { self } = this.cluster
-    const rival = self.takeRival()
+    const rival = self.takeConflict()
     if (rival === undefined || self.hasLeft) return
     const outcome = rival.isOlder ? 'yields' : 'keeps'
     this.host.event({ type: 'rival', id: self.id, address: rival.address, outcome })
     if (!rival.isOlder) return
     self.leave()
-    for (let i = 0; i < FAREWELLS; i++) this.visitPeer()
+    for (let i = 0; i < LEAVE_FANOUT; i++) this.gossipWithNextPeer()
   }
 
   /** Starts a sync over a stream if this node is far behind. Only one sync runs at a time. */
-  private considerSync(from: string, message: Message): void {
+  private syncIfBehind(from: string, message: Message): void {
     const { nowMs } = this.clock
     const { self } = this.cluster
-    if (nowMs < this.syncUntil || self.hasLeft || !self.isClaimed) return
+    if (nowMs < this.syncDeadlineMs || self.hasLeft || !self.isClaimed) return
     const behind = this.cluster.versionsBehind(message.digestEntries, nowMs)
     if (behind < this.config.syncVersionsMin && !message.syncAdvised) return
-    this.syncUntil = nowMs + this.config.syncTimeoutMs
+    this.syncDeadlineMs = nowMs + this.config.syncTimeoutMs
     this.counts.syncs += 1
-    this.host.requestSync(from, this.exchange.syncAsk())
+    this.host.requestSync(from, this.exchange.buildSyncAsk())
   }
 
-  private visitPeer(): void {
-    const id = this.walk.next(
+  private gossipWithNextPeer(): void {
+    const id = this.peerSelector.next(
       () => [...this.cluster.peers()].map((peer) => peer.id),
       (next) => this.cluster.peer(next)?.status === 'reachable',
     )
@@ -373,22 +374,22 @@ export class Gossiper {
   }
 
   /** Retries unreachable peers and asks the host to re-resolve the join addresses. */
-  private reachOut(nowMs: number): void {
+  private retryLostPeers(nowMs: number): void {
     for (const address of this.rejoin.dueAddresses(nowMs)) this.ask(address)
-    for (const joinAddress of this.rejoin.dueJoins(nowMs)) this.host.resolve(joinAddress)
+    for (const joinAddress of this.rejoin.dueJoinAddresses(nowMs)) this.host.resolve(joinAddress)
   }
 
-  private takeNextIncarnation(nowMs: number): void {
+  private refuteIfNeeded(nowMs: number): void {
     const { self } = this.cluster
     if (!self.refute(nowMs)) return
     const { id, generation, life } = self
     this.host.event({ type: 'reborn', id, generation, life })
   }
 
-  private noteFarewell(from: string, { digestEntries }: Message): void {
+  private recordLeaveAck(from: string, { digestEntries }: Message): void {
     const { self } = this.cluster
-    const isHeard = digestEntries.some(({ id, liveness }) => id === self.id && liveness === 'left')
-    if (self.hasLeft && isHeard) this.farewellHeardBy.add(from)
+    const isAcked = digestEntries.some(({ id, liveness }) => id === self.id && liveness === 'left')
+    if (self.hasLeft && isAcked) this.leaveAckedBy.add(from)
   }
 
   private ask(address: string): void {
@@ -401,7 +402,7 @@ export class Gossiper {
     return { proof: this.proof.issue(address, this.clock.nowMs), echo }
   }
 
-  private remember(address: string, proof: number): void {
+  private storeProof(address: string, proof: number): void {
     this.echoes.delete(address)
     this.echoes.set(address, proof)
     if (this.echoes.size <= NODES_MAX) return
@@ -427,9 +428,9 @@ export class Gossiper {
    * Advances the clock and returns whether it detected a stall or jump. If so, peers are not
    * advertised as alive until their next heartbeat.
    */
-  private observeTime(nowMs: number): boolean {
-    const lost = this.clock.observe(nowMs)
-    if (lost) this.cluster.distrust(this.clock.nowMs)
-    return lost
+  private advanceClock(nowMs: number): boolean {
+    const isDiscontinuous = this.clock.observe(nowMs)
+    if (isDiscontinuous) this.cluster.markStale(this.clock.nowMs)
+    return isDiscontinuous
   }
 }

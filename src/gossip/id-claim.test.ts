@@ -12,49 +12,49 @@ function digestEntry(id: string, heartbeat: number): DigestEntry {
 function answerOf(digestEntries: readonly DigestEntry[], address?: string): Message {
   const head = { kind: 'sync-answer', proof: 0, echo: 0, complete: false } as const
   const entry = { key: '_address', value: address ?? '', version: 1, deleted: false }
-  const delta = { from: 0, to: 1, collected: 0, entries: [entry] }
+  const delta = { from: 0, to: 1, gcWatermark: 0, entries: [entry] }
   const nodeDeltas = address === undefined ? [] : [{ digestEntry: digestEntry('n', 1), delta }]
   return { ...head, syncAdvised: false, digestEntries, nodeDeltas }
 }
 
 test('IdClaim: an ID that is unknown to a member can be claimed immediately', () => {
   const claim = new IdClaim('n', CONFIG)
-  expect(claim.isDue(0)).toBe(false)
-  claim.heard(answerOf([digestEntry('peer', 1)]), 0)
-  expect(claim.isDue(0)).toBe(true)
+  expect(claim.canClaim(0)).toBe(false)
+  claim.handleMessage(answerOf([digestEntry('peer', 1)]), 0)
+  expect(claim.canClaim(0)).toBe(true)
 })
 
 test('IdClaim: an ID cannot be claimed while a member reports a live holder at another address', () => {
   const claim = new IdClaim('n', CONFIG)
-  claim.beginAlone()
-  claim.heard(answerOf([digestEntry('peer', 1), digestEntry('n', 1)], '10.0.0.2:8003'), 0)
-  expect([claim.isDue(0), claim.holderAt(0)]).toEqual([false, '10.0.0.2:8003'])
-  claim.heard(answerOf([digestEntry('peer', 2), digestEntry('n', 0)]), 1_000)
-  expect([claim.isDue(1_000), claim.holderAt(1_000)]).toEqual([true, undefined])
+  claim.bootstrap()
+  claim.handleMessage(answerOf([digestEntry('peer', 1), digestEntry('n', 1)], '10.0.0.2:8003'), 0)
+  expect([claim.canClaim(0), claim.getHolder(0)]).toEqual([false, '10.0.0.2:8003'])
+  claim.handleMessage(answerOf([digestEntry('peer', 2), digestEntry('n', 0)]), 1_000)
+  expect([claim.canClaim(1_000), claim.getHolder(1_000)]).toEqual([true, undefined])
 })
 
 test('IdClaim: a stale report from a member does not block the claim', () => {
   const claim = new IdClaim('n', CONFIG)
-  claim.beginAlone()
-  claim.heard(answerOf([digestEntry('n', 1)], '10.0.0.2:8003'), 0)
-  expect([claim.isDue(10_000), claim.isDue(10_001)]).toEqual([false, true])
+  claim.bootstrap()
+  claim.handleMessage(answerOf([digestEntry('n', 1)], '10.0.0.2:8003'), 0)
+  expect([claim.canClaim(10_000), claim.canClaim(10_001)]).toEqual([false, true])
 })
 
 test('IdClaim: a previous process at the same address does not block the claim', () => {
   const claim = new IdClaim('n', CONFIG)
-  claim.heard(answerOf([digestEntry('peer', 1), digestEntry('n', 1)], CONFIG.address), 0)
-  expect(claim.isDue(0)).toBe(true)
+  claim.handleMessage(answerOf([digestEntry('peer', 1), digestEntry('n', 1)], CONFIG.address), 0)
+  expect(claim.canClaim(0)).toBe(true)
 })
 
 test('IdClaim: claims the ID after three intervals if only other starting nodes answer', () => {
   const claim = new IdClaim('n', CONFIG)
-  claim.heard(answerOf([digestEntry('peer', 0)]), 0)
-  expect([claim.isDue(299), claim.isDue(300)]).toEqual([false, true])
+  claim.handleMessage(answerOf([digestEntry('peer', 0)]), 0)
+  expect([claim.canClaim(299), claim.canClaim(300)]).toEqual([false, true])
 })
 
 test('IdClaim: a datagram that omits the ID does not prove that it is free', () => {
   const claim = new IdClaim('n', CONFIG)
-  claim.heard({ ...answerOf([digestEntry('peer', 1)]), kind: 'answer' }, 0)
-  claim.heard(answerOf([digestEntry('n', 0)]), 0)
-  expect(claim.isDue(1_000)).toBe(false)
+  claim.handleMessage({ ...answerOf([digestEntry('peer', 1)]), kind: 'answer' }, 0)
+  claim.handleMessage(answerOf([digestEntry('n', 0)]), 0)
+  expect(claim.canClaim(1_000)).toBe(false)
 })

@@ -2,7 +2,7 @@ import type { Message } from './codec.ts'
 import { ADDRESS_KEY } from './entry.ts'
 
 /** How many intervals to wait for a cluster member if only other starting nodes have answered. */
-const STARTERS_INTERVALS = 3
+const STARTUP_WAIT_INTERVALS = 3
 
 export interface IdClaimConfig {
   /** The gossip address of this node. */
@@ -24,67 +24,69 @@ export interface IdClaimConfig {
 export class IdClaim {
   private readonly id: string
   private readonly config: IdClaimConfig
-  private mayBeginAlone = false
+  private mayBootstrap = false
   private isFree = false
-  private startersHeardAt: number | undefined
-  private holder: { readonly address: string; readonly heardAt: number } | undefined
+  private firstAnswerAtMs: number | undefined
+  private holder: { readonly address: string; readonly reportedAtMs: number } | undefined
 
   constructor(id: string, config: IdClaimConfig) {
     this.id = id
     this.config = config
   }
 
-  beginAlone(): void {
-    this.mayBeginAlone = true
+  bootstrap(): void {
+    this.mayBootstrap = true
   }
 
   /**
    * Updates the claim from a received message. Only a sync answer is complete enough to prove that
    * the ID is free.
    */
-  heard(message: Message, nowMs: number): void {
-    const address = this.holderIn(message)
+  handleMessage(message: Message, nowMs: number): void {
+    const address = this.findHolder(message)
     if (address !== undefined) {
-      this.holder = { address, heardAt: nowMs }
+      this.holder = { address, reportedAtMs: nowMs }
       this.isFree = false
-    } else if (message.kind === 'sync-answer') this.noteFree(message, nowMs)
+    } else if (message.kind === 'sync-answer') this.recordNoHolder(message, nowMs)
   }
 
   /**
    * Returns the address of the process that holds the ID, if a member reported one recently.
    * Returns '' if the report did not include the address.
    */
-  holderAt(nowMs: number): string | undefined {
+  getHolder(nowMs: number): string | undefined {
     const { holder, config } = this
-    const isRecent = holder !== undefined && nowMs - holder.heardAt <= config.unreachableAfterMaxMs
+    const isRecent =
+      holder !== undefined && nowMs - holder.reportedAtMs <= config.unreachableAfterMaxMs
     return isRecent ? holder.address : undefined
   }
 
-  isDue(nowMs: number): boolean {
-    if (this.holderAt(nowMs) !== undefined) return false
-    if (this.isFree || this.mayBeginAlone) return true
-    const { startersHeardAt, config } = this
-    if (startersHeardAt === undefined) return false
-    return nowMs - startersHeardAt >= STARTERS_INTERVALS * config.intervalMs
+  canClaim(nowMs: number): boolean {
+    if (this.getHolder(nowMs) !== undefined) return false
+    if (this.isFree || this.mayBootstrap) return true
+    const { firstAnswerAtMs, config } = this
+    if (firstAnswerAtMs === undefined) return false
+    return nowMs - firstAnswerAtMs >= STARTUP_WAIT_INTERVALS * config.intervalMs
   }
 
-  private noteFree({ digestEntries }: Message, nowMs: number): void {
+  private recordNoHolder({ digestEntries }: Message, nowMs: number): void {
     const others = digestEntries.filter(({ id }) => id !== this.id)
     // An answer that lists no other node is this node's own answer, looped back by NAT.
     if (others.length === 0) return
-    this.startersHeardAt ??= nowMs
+    this.firstAnswerAtMs ??= nowMs
     if (!others.some(({ heartbeat }) => heartbeat > 0)) return
     this.holder = undefined
     this.isFree = true
   }
 
-  private holderIn({ digestEntries, nodeDeltas }: Message): string | undefined {
+  private findHolder({ digestEntries, nodeDeltas }: Message): string | undefined {
     const nodeDelta = nodeDeltas.find(({ digestEntry }) => digestEntry.id === this.id)
-    const all = nodeDelta === undefined ? digestEntries : [nodeDelta.digestEntry, ...digestEntries]
-    const isVouched = all.some(({ id, liveness, heartbeat }) => {
+    const entries =
+      nodeDelta === undefined ? digestEntries : [nodeDelta.digestEntry, ...digestEntries]
+    const isReportedAlive = entries.some(({ id, liveness, heartbeat }) => {
       return id === this.id && liveness === 'alive' && heartbeat > 0
     })
-    if (!isVouched) return undefined
+    if (!isReportedAlive) return undefined
     const address = nodeDelta?.delta.entries.find(({ key }) => key === ADDRESS_KEY)?.value ?? ''
     // A previous process at our own address must have exited, because we now hold its port.
     return address === this.config.address ? undefined : address

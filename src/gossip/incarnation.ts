@@ -29,14 +29,17 @@ export function compareIncarnations(left: Incarnation, right: Incarnation): numb
  * A terminated incarnation. `left` means that the process left gracefully, which covers all
  * incarnations of its generation.
  */
-export interface Ended extends Incarnation {
+export interface TerminatedIncarnation extends Incarnation {
   readonly left: boolean
 }
 
 /** Whether the termination of `terminated` implies that `incarnation` has terminated too. */
-export function isOver(incarnation: Incarnation, ended: Ended): boolean {
-  if (incarnation.generation !== ended.generation) {
-    return incarnation.generation < ended.generation
+export function isTerminatedBy(
+  incarnation: Incarnation,
+  terminated: TerminatedIncarnation,
+): boolean {
+  if (incarnation.generation !== terminated.generation) {
+    return incarnation.generation < terminated.generation
   }
-  return ended.left || incarnation.life <= ended.life
+  return terminated.left || incarnation.life <= terminated.life
 }

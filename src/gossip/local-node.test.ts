@@ -32,7 +32,7 @@ function seen(changes: Partial<DigestEntry>): DigestEntry {
 test('LocalNode: refutes a death notice by incrementing its life number and keeps its state', () => {
   const node = newNode()
   const { state } = node
-  node.hear(seen({ liveness: 'dead', version: 0 }))
+  node.observeDigestEntry(seen({ liveness: 'dead', version: 0 }))
   expect(node.life).toBe(0)
   expect(node.refute(0)).toBe(true)
   expect([node.generation, node.life]).toEqual([100, 1])
@@ -51,7 +51,10 @@ test.each([
     const node = newNode()
     node.upsert('endpoint:gone', '1')
     node.delete('endpoint:gone', 0)
-    node.hear({ ...digestEntry, version: digestEntry.version === 3 ? 5 : digestEntry.version })
+    node.observeDigestEntry({
+      ...digestEntry,
+      version: digestEntry.version === 3 ? 5 : digestEntry.version,
+    })
     expect(node.refute(0)).toBe(true)
     expect(node.generation).toBeGreaterThan(digestEntry.generation)
     expect([...node.state.entries()].map(({ key, value }) => [key, value])).toEqual([
@@ -69,7 +72,7 @@ test.each([
   ['a generation beyond the maximum', seen({ generation: Number.MAX_SAFE_INTEGER })],
 ])('LocalNode: keeps its incarnation when a peer reports %s', (_what, digestEntry) => {
   const node = newNode()
-  node.hear(digestEntry)
+  node.observeDigestEntry(digestEntry)
   expect(node.refute(0)).toBe(false)
 })
 
@@ -80,13 +83,13 @@ function hearOf(node: LocalNode, address: string, generation: number, started?: 
     entries.push({ key: '_started', value: String(started), version: 2, deleted: false })
   }
   const to = entries.length
-  node.hearKeys(seen({ generation, version: to }), { from: 0, to, collected: 0, entries })
+  node.observeNodeDelta(seen({ generation, version: to }), { from: 0, to, gcWatermark: 0, entries })
 }
 
 test('LocalNode: the older of two processes with the same ID bumps its generation', () => {
   const node = newNode()
   hearOf(node, '10.0.0.2:8003', 105)
-  expect(node.takeRival()).toEqual({ address: '10.0.0.2:8003', isOlder: false })
+  expect(node.takeConflict()).toEqual({ address: '10.0.0.2:8003', isOlder: false })
   expect(node.refute(0)).toBe(true)
   expect(node.generation).toBeGreaterThan(105)
 })
@@ -97,21 +100,21 @@ test.each([
 ])('LocalNode: gives up its ID to a process that %s', (_what, address, started) => {
   const node = newNode()
   hearOf(node, address, 105, started)
-  expect(node.takeRival()).toEqual({ address, isOlder: true })
+  expect(node.takeConflict()).toEqual({ address, isOlder: true })
   expect(node.refute(0)).toBe(false)
 })
 
 test('LocalNode: a previous process at the same address is not an ID conflict', () => {
   const node = newNode()
   hearOf(node, config.address, 105, 99)
-  expect(node.takeRival()).toBe(undefined)
+  expect(node.takeConflict()).toBe(undefined)
   expect(node.refute(0)).toBe(true)
 })
 
 test('LocalNode: waits for the address of a newer live process before responding', () => {
   const node = newNode()
-  node.hear(seen({ generation: 105 }))
-  expect([node.takeRival(), node.refute(0)]).toEqual([undefined, false])
+  node.observeDigestEntry(seen({ generation: 105 }))
+  expect([node.takeConflict(), node.refute(0)]).toEqual([undefined, false])
 })
 
 test('LocalNode: backs off between generation bumps when two processes compete for an ID', () => {
@@ -127,7 +130,7 @@ test('LocalNode: backs off between generation bumps when two processes compete f
 test('LocalNode: two processes that bump past the same generation pick different values', () => {
   const taken = [1, 2].map((seed) => {
     const node = new LocalNode('n', config, seededRandom(seed))
-    node.hear(seen({ generation: 105, liveness: 'dead' }))
+    node.observeDigestEntry(seen({ generation: 105, liveness: 'dead' }))
     node.refute(0)
     return node.generation
   })
@@ -137,9 +140,9 @@ test('LocalNode: two processes that bump past the same generation pick different
 test('LocalNode: garbage-collects key tombstones after deletedKeyMs', () => {
   const node = newNode()
   node.delete('endpoint:shop', 1_000)
-  node.collect(1_000 + config.deletedKeyMs - 1)
+  node.collectTombstones(1_000 + config.deletedKeyMs - 1)
   expect(node.state.size).toBe(2)
-  node.collect(1_000 + config.deletedKeyMs)
+  node.collectTombstones(1_000 + config.deletedKeyMs)
   expect(node.state.size).toBe(1)
 })
 

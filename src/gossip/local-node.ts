@@ -9,7 +9,7 @@ import {
   type GossipConfig,
 } from './config.ts'
 import type { DigestEntry } from './digest.ts'
-import { ADDRESS_KEY, isOwnKey, STARTED_KEY } from './entry.ts'
+import { ADDRESS_KEY, isReservedKey, STARTED_KEY } from './entry.ts'
 import type { Incarnation } from './incarnation.ts'
 import { NodeState } from './node-state.ts'
 import type { StateDelta } from './node-state.ts'
@@ -34,7 +34,7 @@ const REFUTE_DELAY_MIN_MS = 200
 const REFUTE_DELAY_MAX_MS = 60_000
 
 /** Another live process that uses this node's ID. */
-export interface Rival {
+export interface ConflictingProcess {
   readonly address: string
   /** Whether the other process started first, in which case this node must leave. */
   readonly isOlder: boolean
@@ -60,34 +60,37 @@ export class LocalNode implements Incarnation {
   readonly id: string
   private readonly address: string
   /** The generation that this process started with. */
-  private readonly started: number
+  private readonly startGeneration: number
   private readonly deletedKeyMs: number
   private readonly random: Random
-  private current: NodeState
+  private nodeState: NodeState
   private incarnation: Incarnation
-  private beats = 1
+  private heartbeatCount = 1
   private departed = false
   private readonly deletions: Deletion[] = []
   private claimed = false
-  private rivalFound: Rival | undefined
-  private accusation: Incarnation | undefined
-  private refuteAfter = 0
+  private pendingConflict: ConflictingProcess | undefined
+  private pendingIncarnation: Incarnation | undefined
+  private nextRefuteAtMs = 0
   private refuteDelayMs = REFUTE_DELAY_MIN_MS
 
   constructor(id: string, config: GossipConfig, random: Random) {
-    assert(id !== '' && utf8Length(id) <= NODE_ID_BYTES_MAX, 'a node ID must be non-empty and within the length limit')
+    assert(
+      id !== '' && utf8Length(id) <= NODE_ID_BYTES_MAX,
+      'a node ID must be non-empty and within the length limit',
+    )
     this.id = id
     this.address = config.address
-    this.started = config.generation
+    this.startGeneration = config.generation
     this.random = random
     this.deletedKeyMs = config.deletedKeyMs
     this.incarnation = { generation: config.generation, life: 0 }
-    this.current = new NodeState()
-    this.current.upsert(ADDRESS_KEY, config.address)
+    this.nodeState = new NodeState()
+    this.nodeState.upsert(ADDRESS_KEY, config.address)
   }
 
   get state(): NodeState {
-    return this.current
+    return this.nodeState
   }
 
   get generation(): number {
@@ -99,7 +102,7 @@ export class LocalNode implements Incarnation {
   }
 
   get heartbeat(): number {
-    return this.beats
+    return this.heartbeatCount
   }
 
   get hasLeft(): boolean {
@@ -117,18 +120,21 @@ export class LocalNode implements Incarnation {
 
   /** Sets a key. Returns false if the per-node key limit has been reached. */
   upsert(key: string, value: string): boolean {
-    assert(!isOwnKey(key) && key !== '', 'the key is empty or reserved for the gossip protocol')
+    assert(
+      !isReservedKey(key) && key !== '',
+      'the key is empty or reserved for the gossip protocol',
+    )
     assert(utf8Length(key) <= KEY_BYTES_MAX, 'the key is too long')
     assert(utf8Length(value) <= VALUE_BYTES_MAX, 'the value is too long')
-    const isNew = this.current.get(key) === undefined
-    if (isNew && this.current.size >= ENTRIES_PER_NODE_MAX && !this.makeRoom()) return false
-    this.current.upsert(key, value)
+    const isNew = this.nodeState.get(key) === undefined
+    if (isNew && this.nodeState.size >= ENTRIES_PER_NODE_MAX && !this.makeRoom()) return false
+    this.nodeState.upsert(key, value)
     return true
   }
 
   delete(key: string, nowMs: number): void {
-    assert(!isOwnKey(key), 'the key is reserved for the gossip protocol')
-    const entry = this.current.delete(key)
+    assert(!isReservedKey(key), 'the key is reserved for the gossip protocol')
+    const entry = this.nodeState.delete(key)
     if (entry !== undefined) this.deletions.push({ version: entry.version, nowMs })
   }
 
@@ -136,8 +142,8 @@ export class LocalNode implements Incarnation {
     this.departed = true
   }
 
-  beat(): void {
-    this.beats += 1
+  incrementHeartbeat(): void {
+    this.heartbeatCount += 1
   }
 
   /**
@@ -151,57 +157,66 @@ export class LocalNode implements Incarnation {
       return { id, generation: 0, life: 0, heartbeat: 0, liveness: 'alive', version: 0 }
     }
     const liveness = this.departed ? 'left' : 'alive'
-    return { id, generation, life, heartbeat, liveness, version: this.current.version }
+    return { id, generation, life, heartbeat, liveness, version: this.nodeState.version }
   }
 
   /** Returns and clears the conflicting process detected since the last call, if any. */
-  takeRival(): Rival | undefined {
-    const rival = this.rivalFound
-    this.rivalFound = undefined
-    return rival
+  takeConflict(): ConflictingProcess | undefined {
+    const conflict = this.pendingConflict
+    this.pendingConflict = undefined
+    return conflict
   }
 
   /** Records what a peer reports about this node. Any response happens later, in `refute`. */
-  hear(digestEntry: DigestEntry): void {
+  observeDigestEntry(digestEntry: DigestEntry): void {
     // For a newer live process, wait for its keys, which carry its address and start time.
-    if (!this.isLivingLater(digestEntry)) this.note(digestEntry)
+    if (!this.isNewerLiveProcess(digestEntry)) this.scheduleRefutation(digestEntry)
   }
 
   /**
    * Records a peer's report that includes keys, which reveal whether it describes another process.
    */
-  hearKeys(digestEntry: DigestEntry, delta: StateDelta): void {
-    if (!this.isLivingLater(digestEntry) || delta.from !== 0) return
+  observeNodeDelta(digestEntry: DigestEntry, delta: StateDelta): void {
+    if (!this.isNewerLiveProcess(digestEntry) || delta.from !== 0) return
     const keys = new Map(delta.entries.map(({ key, value }) => [key, value]))
     const address = keys.get(ADDRESS_KEY)
     const isComplete = delta.entries.length > 1 || delta.to === digestEntry.version
     if (address === undefined || !isComplete) return
     if (address !== this.address) {
-      const started = Number(keys.get(STARTED_KEY) ?? digestEntry.generation)
-      const isOlder = started < this.started || (started === this.started && address < this.address)
-      this.rivalFound = { address, isOlder }
+      const startGeneration = Number(keys.get(STARTED_KEY) ?? digestEntry.generation)
+      const isOlder =
+        startGeneration < this.startGeneration ||
+        (startGeneration === this.startGeneration && address < this.address)
+      this.pendingConflict = { address, isOlder }
       if (isOlder) return
     }
-    this.note(digestEntry)
+    this.scheduleRefutation(digestEntry)
   }
 
   /** Records everything that a message reports about this node. */
-  hearAll({ digestEntries, nodeDeltas }: Pick<Message, 'digestEntries' | 'nodeDeltas'>): void {
-    for (const digestEntry of digestEntries) if (digestEntry.id === this.id) this.hear(digestEntry)
+  observeMessage({
+    digestEntries,
+    nodeDeltas,
+  }: Pick<Message, 'digestEntries' | 'nodeDeltas'>): void {
+    for (const digestEntry of digestEntries)
+      if (digestEntry.id === this.id) this.observeDigestEntry(digestEntry)
     for (const { digestEntry, delta } of nodeDeltas) {
-      if (digestEntry.id === this.id) this.hearKeys(digestEntry, delta)
+      if (digestEntry.id === this.id) this.observeNodeDelta(digestEntry, delta)
     }
   }
 
-  private isLivingLater({ generation, liveness, heartbeat }: DigestEntry): boolean {
+  private isNewerLiveProcess({ generation, liveness, heartbeat }: DigestEntry): boolean {
     return liveness === 'alive' && heartbeat > 0 && generation > this.generation
   }
 
-  private note(digestEntry: DigestEntry): void {
-    const needed = this.neededAgainst(digestEntry)
-    if (needed === undefined || this.departed || needed.generation > GENERATION_MAX) return
-    if (this.accusation === undefined || needed.generation >= this.accusation.generation) {
-      this.accusation = needed
+  private scheduleRefutation(digestEntry: DigestEntry): void {
+    const next = this.getRefutingIncarnation(digestEntry)
+    if (next === undefined || this.departed || next.generation > GENERATION_MAX) return
+    if (
+      this.pendingIncarnation === undefined ||
+      next.generation >= this.pendingIncarnation.generation
+    ) {
+      this.pendingIncarnation = next
     }
   }
 
@@ -210,60 +225,62 @@ export class LocalNode implements Incarnation {
    * whether it did.
    */
   refute(nowMs: number): boolean {
-    if (nowMs - this.refuteAfter > REFUTE_DELAY_MAX_MS) this.refuteDelayMs = REFUTE_DELAY_MIN_MS
-    if (this.accusation === undefined || nowMs < this.refuteAfter) return false
-    if (this.accusation.generation > this.generation) this.rewriteHistory()
-    this.incarnation = this.accusation
-    this.accusation = undefined
-    this.refuteAfter = nowMs + this.refuteDelayMs
+    if (nowMs - this.nextRefuteAtMs > REFUTE_DELAY_MAX_MS) this.refuteDelayMs = REFUTE_DELAY_MIN_MS
+    if (this.pendingIncarnation === undefined || nowMs < this.nextRefuteAtMs) return false
+    if (this.pendingIncarnation.generation > this.generation) this.resetVersions()
+    this.incarnation = this.pendingIncarnation
+    this.pendingIncarnation = undefined
+    this.nextRefuteAtMs = nowMs + this.refuteDelayMs
     this.refuteDelayMs = Math.min(REFUTE_DELAY_MAX_MS, this.refuteDelayMs * 2)
     return true
   }
 
   /** Garbage-collects key tombstones that are old enough to have reached all connected peers. */
-  collect(nowMs: number): void {
-    const due = this.deletions.findIndex((deletion) => deletion.nowMs > nowMs - this.deletedKeyMs)
-    this.collectFirst(due === -1 ? this.deletions.length : due)
+  collectTombstones(nowMs: number): void {
+    const firstRetained = this.deletions.findIndex(
+      (deletion) => deletion.nowMs > nowMs - this.deletedKeyMs,
+    )
+    this.collectOldestTombstones(firstRetained === -1 ? this.deletions.length : firstRetained)
   }
 
-  private neededAgainst(seen: DigestEntry): Incarnation | undefined {
+  private getRefutingIncarnation(reported: DigestEntry): Incarnation | undefined {
     const { generation, life } = this
-    if (seen.generation < generation) return undefined
+    if (reported.generation < generation) return undefined
     const isForeign =
-      seen.generation > generation ||
-      seen.liveness === 'left' ||
-      seen.life > life ||
-      seen.version > this.current.version
+      reported.generation > generation ||
+      reported.liveness === 'left' ||
+      reported.life > life ||
+      reported.version > this.nodeState.version
     if (isForeign) {
       const step = 1 + randomBelow(this.random, GENERATION_STEP_MAX)
-      return { generation: seen.generation + step, life: 0 }
+      return { generation: reported.generation + step, life: 0 }
     }
-    const isCondemned = seen.liveness === 'dead' && seen.life === life
-    return isCondemned ? { generation, life: life + 1 } : undefined
+    const isDeclaredDead = reported.liveness === 'dead' && reported.life === life
+    return isDeclaredDead ? { generation, life: life + 1 } : undefined
   }
 
   /**
    * Rebuilds the state with the same keys and fresh versions, starting with the address and start
    * time.
    */
-  private rewriteHistory(): void {
+  private resetVersions(): void {
     const fresh = new NodeState()
     fresh.upsert(ADDRESS_KEY, this.address)
-    fresh.upsert(STARTED_KEY, String(this.started))
-    for (const { key, value, deleted } of this.current.entries()) {
+    fresh.upsert(STARTED_KEY, String(this.startGeneration))
+    for (const { key, value, deleted } of this.nodeState.entries()) {
       if (!deleted) fresh.upsert(key, value)
     }
-    this.current = fresh
+    this.nodeState = fresh
     this.deletions.length = 0
   }
 
   private makeRoom(): boolean {
-    this.collectFirst(Math.ceil(this.deletions.length / 2))
-    return this.current.size < ENTRIES_PER_NODE_MAX
+    this.collectOldestTombstones(Math.ceil(this.deletions.length / 2))
+    return this.nodeState.size < ENTRIES_PER_NODE_MAX
   }
 
-  private collectFirst(count: number): void {
+  private collectOldestTombstones(count: number): void {
     const last = this.deletions.splice(0, count).at(-1)
-    if (last !== undefined) this.current.collect(last.version)
+    if (last !== undefined) this.nodeState.collectTombstones(last.version)
   }
 }

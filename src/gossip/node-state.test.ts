@@ -3,12 +3,12 @@ import { expect, test } from 'vitest'
 import { NodeState, type StateDelta } from './node-state.ts'
 
 function deltaFrom(owner: NodeState, readerVersion: number, limit = Infinity): StateDelta {
-  const from = readerVersion < owner.collected ? 0 : readerVersion
-  const all = [...owner.after(from)]
+  const from = readerVersion < owner.gcWatermark ? 0 : readerVersion
+  const all = [...owner.entriesAfter(from)]
   const entries = all.slice(0, limit)
   const isWhole = entries.length === all.length
   const to = isWhole ? owner.version : (entries.at(-1)?.version ?? from)
-  return { from, to, collected: owner.collected, entries }
+  return { from, to, gcWatermark: owner.gcWatermark, entries }
 }
 
 function live(state: NodeState): Map<string, string> {
@@ -53,7 +53,7 @@ test('NodeState: a replica that receives all deltas matches the original', () =>
         } else if (kind === 'delete') {
           owner.delete(key)
           model.delete(key)
-        } else if (kind === 'collect') owner.collect(Math.floor((owner.version * n) / 9))
+        } else if (kind === 'collect') owner.collectTombstones(Math.floor((owner.version * n) / 9))
         else carry(n + 1)
         expect(live(owner)).toEqual(model)
         expect(owner.liveSize).toBe(model.size)
@@ -92,7 +92,7 @@ test('NodeState: a replica that missed a garbage-collected tombstone is replaced
   copy.apply(deltaFrom(owner, 0))
   owner.delete('goes')
   owner.upsert('comes', '1')
-  owner.collect(3)
+  owner.collectTombstones(3)
   const changed = copy.apply(deltaFrom(owner, copy.version))
   expect(changed.map(({ key, deleted }) => [key, deleted])).toEqual([
     ['goes', true],
@@ -108,7 +108,7 @@ test('NodeState: a snapshot also removes tombstones from the replica', () => {
   copy.apply(deltaFrom(owner, 0))
   owner.upsert('key', '2')
   owner.delete('key')
-  owner.collect(owner.version)
+  owner.collectTombstones(owner.version)
   copy.apply(deltaFrom(owner, copy.version))
   expect([...copy.entries()]).toEqual([])
 })
@@ -118,15 +118,15 @@ test('NodeState: garbage-collecting tombstones does not change versions', () => 
   owner.upsert('a', '1')
   owner.upsert('b', '1')
   owner.delete('b')
-  const before = [...owner.after(0)].filter((entry) => !entry.deleted)
-  owner.collect(3)
-  expect([...owner.after(0)]).toEqual(before)
+  const before = [...owner.entriesAfter(0)].filter((entry) => !entry.deleted)
+  owner.collectTombstones(3)
+  expect([...owner.entriesAfter(0)]).toEqual(before)
   expect(owner.version).toBe(3)
 })
 
 test('NodeState: keeps a single entry after 10,000 updates to one key', () => {
   const state = new NodeState()
   for (let i = 0; i < 10_000; i++) state.upsert('hot', String(i))
-  expect([...state.after(0)]).toHaveLength(1)
-  expect([...state.after(9_999)].map(({ value }) => value)).toEqual(['9999'])
+  expect([...state.entriesAfter(0)]).toHaveLength(1)
+  expect([...state.entriesAfter(9_999)].map(({ value }) => value)).toEqual(['9999'])
 })

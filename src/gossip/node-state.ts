@@ -10,7 +10,7 @@ export interface StateDelta {
    * Tombstones up to this version have been garbage-collected. The delta is therefore valid only if
    * the reader has reached this version or the delta starts at 0.
    */
-  readonly collected: number
+  readonly gcWatermark: number
   readonly entries: readonly Entry[]
 }
 
@@ -31,15 +31,15 @@ export class NodeState {
   private readonly keys = new Map<string, Entry>()
   private log: Entry[] = []
   private lastVersion = 0
-  private collectedVersion = 0
+  private gcVersion = 0
   private liveCount = 0
 
   get version(): number {
     return this.lastVersion
   }
 
-  get collected(): number {
-    return this.collectedVersion
+  get gcWatermark(): number {
+    return this.gcVersion
   }
 
   /** The number of keys, including tombstones. */
@@ -75,21 +75,21 @@ export class NodeState {
   }
 
   /** Garbage-collects tombstones up to and including `version`. Does not change any version. */
-  collect(version: number): void {
+  collectTombstones(version: number): void {
     assert(version <= this.lastVersion, 'the GC watermark must not exceed the current version')
-    if (version <= this.collectedVersion) return
-    const start = this.indexAfter(this.collectedVersion)
-    this.collectedVersion = version
+    if (version <= this.gcVersion) return
+    const start = this.indexAfter(this.gcVersion)
+    this.gcVersion = version
     for (let i = start; i < this.log.length; i++) {
       const entry = this.log[i] as Entry
       if (entry.version > version) break
       if (entry.deleted && this.keys.get(entry.key) === entry) this.keys.delete(entry.key)
     }
-    this.trimLog()
+    this.compactLogIfNeeded()
   }
 
   /** Yields the changes after `version`, oldest first. */
-  *after(version: number): Generator<Entry> {
+  *entriesAfter(version: number): Generator<Entry> {
     for (let i = this.indexAfter(version); i < this.log.length; i++) {
       const entry = this.log[i] as Entry
       if (this.keys.get(entry.key) === entry) yield entry
@@ -102,9 +102,9 @@ export class NodeState {
    */
   apply(delta: StateDelta): readonly Entry[] {
     if (delta.to <= this.lastVersion || delta.from > this.lastVersion) return []
-    if (this.lastVersion < delta.collected) return this.replace(delta)
+    if (this.lastVersion < delta.gcWatermark) return this.applySnapshot(delta)
     const changed = this.applyEntries(delta)
-    this.collect(Math.min(delta.collected, this.lastVersion))
+    this.collectTombstones(Math.min(delta.gcWatermark, this.lastVersion))
     return changed
   }
 
@@ -122,13 +122,13 @@ export class NodeState {
   }
 
   /** Replaces an outdated replica with a snapshot. Keys missing from the snapshot are deleted. */
-  private replace(delta: StateDelta): readonly Entry[] {
-    const isSnapshot = delta.from === 0 && delta.to >= delta.collected
+  private applySnapshot(delta: StateDelta): readonly Entry[] {
+    const isSnapshot = delta.from === 0 && delta.to >= delta.gcWatermark
     if (!isSnapshot || delta.entries.length > ENTRIES_PER_NODE_MAX) return []
-    const kept = new Set(delta.entries.map((entry) => entry.key))
-    const gone = [...this.keys.values()].filter((entry) => !kept.has(entry.key))
-    for (const { key } of gone) this.drop(key)
-    const changed: Entry[] = gone
+    const snapshotKeys = new Set(delta.entries.map((entry) => entry.key))
+    const removed = [...this.keys.values()].filter((entry) => !snapshotKeys.has(entry.key))
+    for (const { key } of removed) this.drop(key)
+    const changed: Entry[] = removed
       .filter((entry) => !entry.deleted)
       .map(({ key, version }) => ({ key, value: '', version, deleted: true }))
     for (const entry of delta.entries) {
@@ -137,7 +137,7 @@ export class NodeState {
       if (before !== this.get(entry.key)) changed.push(entry)
     }
     this.lastVersion = delta.to
-    this.collectedVersion = delta.collected
+    this.gcVersion = delta.gcWatermark
     this.rebuildLog()
     return changed
   }
@@ -148,7 +148,7 @@ export class NodeState {
     this.keys.set(entry.key, entry)
     this.log.push(entry)
     this.lastVersion = entry.version
-    this.trimLog()
+    this.compactLogIfNeeded()
     return entry
   }
 
@@ -163,7 +163,7 @@ export class NodeState {
    * Compacts the log once more than half of it is superseded, which keeps the cost per change
    * amortized constant.
    */
-  private trimLog(): void {
+  private compactLogIfNeeded(): void {
     if (this.log.length > 2 * this.keys.size + 16) this.rebuildLog()
   }
 

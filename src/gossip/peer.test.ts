@@ -19,21 +19,22 @@ function digestEntry(heartbeat: number): DigestEntry {
 /** A peer whose heartbeats arrived every 100 ms for 2 s, up to heartbeat 20. */
 function steadyPeer(): Peer {
   const peer = new Peer(digestEntry(1), CONFIG, 0)
-  for (let beat = 2; beat <= 20; beat++) peer.hear(digestEntry(beat), beat * 100, true)
+  for (let beat = 2; beat <= 20; beat++)
+    peer.observeDigestEntry(digestEntry(beat), beat * 100, true)
   return peer
 }
 
 test('Peer: accepts a heartbeat regardless of which node reports it', () => {
   const peer = steadyPeer()
-  peer.hear(digestEntry(21), 5_000, true)
-  expect(peer.fallsSilent(5_500, 1)).toBe(false)
+  peer.observeDigestEntry(digestEntry(21), 5_000, true)
+  expect(peer.markUnreachableIfOverdue(5_500, 1)).toBe(false)
 })
 
 test('Peer: an unreachable peer needs ten heartbeats, not one, to become reachable again', () => {
   const peer = steadyPeer()
-  expect(peer.fallsSilent(SILENCE_MS, 1)).toBe(true)
+  expect(peer.markUnreachableIfOverdue(SILENCE_MS, 1)).toBe(true)
   const isBack = Array.from({ length: 10 }, (_, i) => {
-    return peer.hear(digestEntry(21 + i), SILENCE_MS + i * 100, true)
+    return peer.observeDigestEntry(digestEntry(21 + i), SILENCE_MS + i * 100, true)
   })
   expect(isBack.indexOf(true)).toBe(9)
   expect(peer.status).toBe('reachable')
@@ -41,12 +42,12 @@ test('Peer: an unreachable peer needs ten heartbeats, not one, to become reachab
 
 test('Peer: the timeout multiplier extends the heartbeat timeout', () => {
   const atMs = 2_000 + 1.5 * DEFAULT_GOSSIP.unreachableAfterMinMs
-  expect(steadyPeer().fallsSilent(atMs, 1)).toBe(true)
-  expect(steadyPeer().fallsSilent(atMs, 3)).toBe(false)
+  expect(steadyPeer().markUnreachableIfOverdue(atMs, 1)).toBe(true)
+  expect(steadyPeer().markUnreachableIfOverdue(atMs, 3)).toBe(false)
 })
 
 test('Peer: becomes suspect after half the heartbeat timeout, until the next heartbeat', () => {
   const peer = steadyPeer()
-  expect(peer.isDoubtful(2_100)).toBe(false)
-  expect(peer.isDoubtful(SILENCE_MS)).toBe(true)
+  expect(peer.isSuspect(2_100)).toBe(false)
+  expect(peer.isSuspect(SILENCE_MS)).toBe(true)
 })

@@ -17,7 +17,7 @@ export type PeerStatus = 'reachable' | 'unreachable' | 'left'
  * How many new heartbeats an unreachable peer needs to become reachable again. One is not enough,
  * because the last heartbeats of a crashed node may still arrive late through other peers.
  */
-const RETURN_HEARTBEATS = 10
+const RECOVERY_HEARTBEATS = 10
 
 /** The local view of a remote node: a replica of its state, plus its heartbeat history. */
 export class Peer implements Incarnation {
@@ -27,19 +27,19 @@ export class Peer implements Incarnation {
   private readonly detector: FailureDetector
   private currentLife: number
   private currentStatus: PeerStatus = 'reachable'
-  private currentSince: number
+  private statusChangedAtMs: number
   private lastHeartbeat: number
-  private returnHeartbeat = 0
+  private recoveryHeartbeat = 0
   /** Whether a heartbeat has arrived since the local process last stalled. */
-  private fresh = true
-  private place = ''
+  private hasFreshHeartbeat = true
+  private gossipAddress = ''
 
   constructor(digestEntry: DigestEntry, config: GossipConfig, nowMs: number) {
     this.id = digestEntry.id
     this.generation = digestEntry.generation
     this.currentLife = digestEntry.life
     this.lastHeartbeat = digestEntry.heartbeat
-    this.currentSince = nowMs
+    this.statusChangedAtMs = nowMs
     this.detector = new FailureDetector(config, nowMs)
   }
 
@@ -53,25 +53,25 @@ export class Peer implements Incarnation {
 
   /** When the peer's status last changed. */
   get since(): number {
-    return this.currentSince
+    return this.statusChangedAtMs
   }
 
   get address(): string {
-    return this.place
+    return this.gossipAddress
   }
 
   /** The peer's latest heartbeat, or 0 if the local node cannot confirm that the peer is alive. */
-  get vouchedHeartbeat(): number {
-    return this.fresh && this.currentStatus === 'reachable' ? this.lastHeartbeat : 0
+  get confirmedHeartbeat(): number {
+    return this.hasFreshHeartbeat && this.currentStatus === 'reachable' ? this.lastHeartbeat : 0
   }
 
-  settle(address: string): void {
-    this.place = address
+  setAddress(address: string): void {
+    this.gossipAddress = address
   }
 
   digestEntry(): DigestEntry {
     const liveness = this.currentStatus === 'left' ? 'left' : 'alive'
-    const { id, generation, life, vouchedHeartbeat: heartbeat } = this
+    const { id, generation, life, confirmedHeartbeat: heartbeat } = this
     return { id, generation, life, heartbeat, liveness, version: this.state.version }
   }
 
@@ -79,31 +79,32 @@ export class Peer implements Incarnation {
    * Records the heartbeat in a digest entry for this process. Returns true if the peer became
    * reachable again. `isFresh` is false for messages that may have been buffered during a stall.
    */
-  hear(digestEntry: DigestEntry, nowMs: number, isNews: boolean): boolean {
+  observeDigestEntry(digestEntry: DigestEntry, nowMs: number, isFresh: boolean): boolean {
     if (this.currentStatus === 'left') return false
     this.currentLife = Math.max(this.currentLife, digestEntry.life)
     if (digestEntry.heartbeat <= this.lastHeartbeat) return false
     this.lastHeartbeat = digestEntry.heartbeat
-    this.fresh ||= isNews
-    this.detector.heard(nowMs)
-    const isBack = isNews && this.isBackAlive()
-    if (isBack) this.become('reachable', nowMs)
-    return isBack
+    this.hasFreshHeartbeat ||= isFresh
+    this.detector.recordHeartbeat(nowMs)
+    const isRecovered = isFresh && this.hasRecovered()
+    if (isRecovered) this.setStatus('reachable', nowMs)
+    return isRecovered
   }
 
   /** Marks the peer as unreachable if its heartbeat timeout has elapsed. Returns whether it did. */
-  fallsSilent(nowMs: number, patience: number): boolean {
+  markUnreachableIfOverdue(nowMs: number, timeoutMultiplier: number): boolean {
     if (this.currentStatus !== 'reachable') return false
-    if (this.detector.silenceMs(nowMs) <= this.detector.toleratedMs(patience)) return false
-    this.returnHeartbeat = this.lastHeartbeat + RETURN_HEARTBEATS
-    this.become('unreachable', nowMs)
+    if (this.detector.sinceHeartbeatMs(nowMs) <= this.detector.getTimeoutMs(timeoutMultiplier))
+      return false
+    this.recoveryHeartbeat = this.lastHeartbeat + RECOVERY_HEARTBEATS
+    this.setStatus('unreachable', nowMs)
     return true
   }
 
   /** Marks the peer as left. Returns false if it had already left. */
-  departs(nowMs: number): boolean {
+  markLeft(nowMs: number): boolean {
     if (this.currentStatus === 'left') return false
-    this.become('left', nowMs)
+    this.setStatus('left', nowMs)
     return true
   }
 
@@ -111,22 +112,22 @@ export class Peer implements Incarnation {
    * Whether the local node also suspects the peer, and should therefore accept a death notice for
    * it.
    */
-  isDoubtful(nowMs: number): boolean {
-    if (this.currentStatus !== 'reachable' || !this.fresh) return true
-    return this.detector.silenceMs(nowMs) > this.detector.toleratedMs(1) / 2
+  isSuspect(nowMs: number): boolean {
+    if (this.currentStatus !== 'reachable' || !this.hasFreshHeartbeat) return true
+    return this.detector.sinceHeartbeatMs(nowMs) > this.detector.getTimeoutMs(1) / 2
   }
 
   /** Called after a local stall. The peer is not advertised as alive until its next heartbeat. */
-  distrust(): void {
-    this.fresh = false
+  markStale(): void {
+    this.hasFreshHeartbeat = false
   }
 
-  private isBackAlive(): boolean {
-    return this.currentStatus === 'unreachable' && this.lastHeartbeat >= this.returnHeartbeat
+  private hasRecovered(): boolean {
+    return this.currentStatus === 'unreachable' && this.lastHeartbeat >= this.recoveryHeartbeat
   }
 
-  private become(status: PeerStatus, nowMs: number): void {
+  private setStatus(status: PeerStatus, nowMs: number): void {
     this.currentStatus = status
-    this.currentSince = nowMs
+    this.statusChangedAtMs = nowMs
   }
 }

@@ -14,7 +14,7 @@ const ending = fc.record({
 
 function buried(endings: readonly Tombstone[]): boolean[] {
   const tombstones = new Tombstones()
-  for (const one of endings) tombstones.bury(one)
+  for (const one of endings) tombstones.add(one)
   const covered: boolean[] = []
   for (let generation = 0; generation < 6; generation++) {
     for (let life = 0; life < 6; life++) covered.push(tombstones.covers('n', { generation, life }))
@@ -37,8 +37,8 @@ test('Tombstones: cover the same incarnations regardless of insertion order', ()
 test('Tombstones: a death covers that incarnation and earlier ones, a leave covers the whole generation', () => {
   const tombstones = new Tombstones()
   const one = { address: '', since: 0, generation: 7 }
-  tombstones.bury({ ...one, id: 'died', life: 2, left: false })
-  tombstones.bury({ ...one, id: 'went', life: 0, left: true })
+  tombstones.add({ ...one, id: 'died', life: 2, left: false })
+  tombstones.add({ ...one, id: 'went', life: 0, left: true })
   expect(tombstones.covers('died', { generation: 7, life: 2 })).toBe(true)
   expect(tombstones.covers('died', { generation: 7, life: 3 })).toBe(false)
   expect(tombstones.covers('died', { generation: 6, life: 9 })).toBe(true)
@@ -49,7 +49,7 @@ test('Tombstones: a death covers that incarnation and earlier ones, a leave cove
 test('Tombstones: evict the oldest entry when full', () => {
   const tombstones = new Tombstones()
   for (let i = 0; i < TOMBSTONES_MAX + 5; i++) {
-    tombstones.bury({ id: `n${i}`, generation: 1, life: 0, left: false, address: '', since: i })
+    tombstones.add({ id: `n${i}`, generation: 1, life: 0, left: false, address: '', since: i })
   }
   expect(tombstones.size).toBe(TOMBSTONES_MAX)
   expect(tombstones.get('n4')).toBeUndefined()

@@ -1,9 +1,14 @@
 import { BoundedMap } from '../std/bounded-map.ts'
 import { TOMBSTONES_MAX } from './config.ts'
-import { compareIncarnations, isOver, type Ended, type Incarnation } from './incarnation.ts'
+import {
+  compareIncarnations,
+  isTerminatedBy,
+  type TerminatedIncarnation,
+  type Incarnation,
+} from './incarnation.ts'
 
 /** Records that an incarnation is dead or has left. */
-export interface Tombstone extends Ended {
+export interface Tombstone extends TerminatedIncarnation {
   readonly id: string
   /**
    * The node's last address, or '' if unknown. It is retried periodically, because the node may
@@ -33,28 +38,30 @@ export class Tombstones {
   /** Whether the incarnation is known to be dead or to have left. */
   covers(id: string, incarnation: Incarnation): boolean {
     const tombstone = this.byId.get(id)
-    return tombstone !== undefined && isOver(incarnation, tombstone)
+    return tombstone !== undefined && isTerminatedBy(incarnation, tombstone)
   }
 
   /** Adds a tombstone, unless a newer one already exists for the node. */
-  bury(tombstone: Tombstone): void {
-    const known = this.byId.get(tombstone.id)
-    if (known !== undefined && isKnown(known, tombstone)) return
-    const left = tombstone.left || (known?.left === true && isOver(tombstone, known))
+  add(tombstone: Tombstone): void {
+    const existing = this.byId.get(tombstone.id)
+    if (existing !== undefined && isRedundant(existing, tombstone)) return
+    const left = tombstone.left || (existing?.left === true && isTerminatedBy(tombstone, existing))
     this.byId.delete(tombstone.id)
     this.byId.set(tombstone.id, { ...tombstone, left })
   }
 
   /** Removes tombstones created before `cutoffMs`. */
-  expire(before: number): void {
+  expire(cutoffMs: number): void {
     for (const tombstone of this.byId.values()) {
-      if (tombstone.since >= before) return
+      if (tombstone.since >= cutoffMs) return
       this.byId.delete(tombstone.id)
     }
   }
 }
 
-function isKnown(known: Tombstone, next: Tombstone): boolean {
-  if (known.generation === next.generation && next.left && !known.left) return false
-  return known.left ? known.generation >= next.generation : compareIncarnations(known, next) >= 0
+function isRedundant(existing: Tombstone, next: Tombstone): boolean {
+  if (existing.generation === next.generation && next.left && !existing.left) return false
+  return existing.left
+    ? existing.generation >= next.generation
+    : compareIncarnations(existing, next) >= 0
 }

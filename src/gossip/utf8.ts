@@ -4,10 +4,10 @@
  * above U+10FFFF), so each string has exactly one encoding and nodes agree on keys.
  */
 
-const REPLACEMENT = 0xfffd
+const REPLACEMENT_CHARACTER = 0xfffd
 
 /** The smallest code point for each sequence length. Anything lower is an overlong encoding. */
-const SMALLEST = [0, 0, 0x80, 0x800, 0x10000] as const
+const CODE_POINT_MIN = [0, 0, 0x80, 0x800, 0x10000] as const
 
 /** Returns the length of `text` in UTF-8 bytes. */
 export function utf8Length(text: string): number {
@@ -16,7 +16,7 @@ export function utf8Length(text: string): number {
     const unit = text.charCodeAt(i)
     if (unit < 0x80) length += 1
     else if (unit < 0x800) length += 2
-    else if (isPair(text, i)) {
+    else if (isSurrogatePair(text, i)) {
       length += 4
       i += 1
     } else length += 3
@@ -25,16 +25,16 @@ export function utf8Length(text: string): number {
 }
 
 /** Encodes `text` into `target` at `offset`. There must be room for `utf8Length(text)` bytes. */
-export function writeUtf8(text: string, into: Uint8Array, offset: number): void {
+export function writeUtf8(text: string, target: Uint8Array, offset: number): void {
   let at = offset
   for (let i = 0; i < text.length; i++) {
     const unit = text.charCodeAt(i)
-    if (unit < 0x80) into[at++] = unit
-    else if (isPair(text, i)) {
-      at = writeSequence(text.codePointAt(i) as number, 4, into, at)
+    if (unit < 0x80) target[at++] = unit
+    else if (isSurrogatePair(text, i)) {
+      at = writeSequence(text.codePointAt(i) as number, 4, target, at)
       i += 1
-    } else if (unit < 0x800) at = writeSequence(unit, 2, into, at)
-    else at = writeSequence(isSurrogate(unit) ? REPLACEMENT : unit, 3, into, at)
+    } else if (unit < 0x800) at = writeSequence(unit, 2, target, at)
+    else at = writeSequence(isSurrogate(unit) ? REPLACEMENT_CHARACTER : unit, 3, target, at)
   }
 }
 
@@ -51,23 +51,32 @@ export function readUtf8(bytes: Uint8Array, start: number, end: number): string 
     }
     const length = sequenceLength(lead)
     if (length === 0 || at + length > end) return undefined
-    const point = readSequence(bytes, at, length)
-    if (point < (SMALLEST[length] as number) || point > 0x10ffff || isSurrogate(point)) {
+    const codePoint = readSequence(bytes, at, length)
+    if (
+      codePoint < (CODE_POINT_MIN[length] as number) ||
+      codePoint > 0x10ffff ||
+      isSurrogate(codePoint)
+    ) {
       return undefined
     }
-    text += String.fromCodePoint(point)
+    text += String.fromCodePoint(codePoint)
     at += length
   }
   return text
 }
 
-function writeSequence(point: number, length: number, into: Uint8Array, offset: number): number {
-  let rest = point
+function writeSequence(
+  codePoint: number,
+  length: number,
+  target: Uint8Array,
+  offset: number,
+): number {
+  let rest = codePoint
   for (let at = offset + length - 1; at > offset; at--) {
-    into[at] = 0x80 | (rest & 0x3f)
+    target[at] = 0x80 | (rest & 0x3f)
     rest >>= 6
   }
-  into[offset] = ((0xf00 >> length) & 0xff) | rest
+  target[offset] = ((0xf00 >> length) & 0xff) | rest
   return offset + length
 }
 
@@ -80,20 +89,20 @@ function sequenceLength(lead: number): number {
 
 /** Decodes one multi-byte sequence. Returns -1 if a continuation byte is invalid. */
 function readSequence(bytes: Uint8Array, at: number, length: number): number {
-  let point = (bytes[at] as number) & (0x7f >> length)
+  let codePoint = (bytes[at] as number) & (0x7f >> length)
   for (let i = 1; i < length; i++) {
     const byte = bytes[at + i] as number
     if ((byte & 0xc0) !== 0x80) return -1
-    point = (point << 6) | (byte & 0x3f)
+    codePoint = (codePoint << 6) | (byte & 0x3f)
   }
-  return point
+  return codePoint
 }
 
 function isSurrogate(unit: number): boolean {
   return unit >= 0xd800 && unit < 0xe000
 }
 
-function isPair(text: string, index: number): boolean {
+function isSurrogatePair(text: string, index: number): boolean {
   const unit = text.charCodeAt(index)
   if (unit < 0xd800 || unit >= 0xdc00) return false
   const next = text.charCodeAt(index + 1)

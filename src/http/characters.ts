@@ -33,38 +33,38 @@ const CLASSES = Uint8Array.from({ length: 256 }, (_, code) => {
 /** Returns the index of the first character at or after `from` that is not in `characterClass`. */
 export function skipClass(text: string, from: number, characterClass: number): number {
   let at = from
-  while (at < text.length && isOfClass(text.charCodeAt(at), characterClass)) at += 1
+  while (at < text.length && isInClass(text.charCodeAt(at), characterClass)) at += 1
   return at
 }
 
 /** Whether every character is in `characterClass`. True for an empty string. */
-export function isAllOfClass(text: string, characterClass: number): boolean {
+export function isAllInClass(text: string, characterClass: number): boolean {
   return skipClass(text, 0, characterClass) === text.length
 }
 
 export function isToken(text: string): boolean {
-  return text !== '' && isAllOfClass(text, TOKEN)
+  return text !== '' && isAllInClass(text, TOKEN)
 }
 
 /** Returns the index of the first character at or after `from` that is neither SP nor HTAB. */
-export function skipBlanks(text: string, from: number): number {
+export function skipWhitespace(text: string, from: number): number {
   let at = from
-  while (isBlank(text.charCodeAt(at))) at += 1
+  while (isWhitespace(text.charCodeAt(at))) at += 1
   return at
 }
 
 /** Returns the end index of the range [start, end) with trailing SP and HTAB removed. */
-export function trimBlanks(text: string, start: number, end: number): number {
+export function findTrimmedEnd(text: string, start: number, end: number): number {
   let at = end
-  while (at > start && isBlank(text.charCodeAt(at - 1))) at -= 1
+  while (at > start && isWhitespace(text.charCodeAt(at - 1))) at -= 1
   return at
 }
 
-export function isBlank(code: number): boolean {
+export function isWhitespace(code: number): boolean {
   return code === SP || code === HTAB
 }
 
 /** Characters outside latin1 are not in any class. */
-function isOfClass(code: number, characterClass: number): boolean {
+function isInClass(code: number, characterClass: number): boolean {
   return code < 256 && ((CLASSES[code] as number) & characterClass) !== 0
 }

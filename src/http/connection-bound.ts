@@ -1,4 +1,4 @@
-import { type Fields, fieldValue, fieldValues, isField } from './fields.ts'
+import { type RawHeaders, headerValue, headerValues, isHeader } from './headers.ts'
 
 /**
  * Authentication schemes that authenticate the TCP connection, so that later requests on it need no
@@ -9,7 +9,7 @@ import { type Fields, fieldValue, fieldValues, isField } from './fields.ts'
 const SCHEMES: readonly string[] = ['ntlm', 'negotiate', 'nego2', 'kerberos', 'credssp']
 
 /** Matches one of SCHEMES in a challenge list. One header may carry several (RFC 9110 §11.6.1). */
-const OFFER = new RegExp(`(?:^|[,\\s])(?:${SCHEMES.join('|')})(?:$|[,\\s])`, 'i')
+const CHALLENGE_PATTERN = new RegExp(`(?:^|[,\\s])(?:${SCHEMES.join('|')})(?:$|[,\\s])`, 'i')
 
 /** Whether the string has the format of a connection ID: 128 random bits in hex. */
 export function isConnectionId(text: string): boolean {
@@ -17,11 +17,11 @@ export function isConnectionId(text: string): boolean {
 }
 
 /** Whether a request carries credentials for a connection-bound authentication scheme. */
-export function bringsBoundAuth(fields: Readonly<Fields>): boolean {
-  for (let i = 0; i < fields.length; i += 2) {
-    const name = fields[i] as string
-    if (name.length === AUTHORIZATION.length && isField(name, AUTHORIZATION)) {
-      if (isBoundScheme(fields[i + 1] as string)) return true
+export function hasConnectionBoundAuth(headers: Readonly<RawHeaders>): boolean {
+  for (let i = 0; i < headers.length; i += 2) {
+    const name = headers[i] as string
+    if (name.length === AUTHORIZATION.length && isHeader(name, AUTHORIZATION)) {
+      if (isConnectionBoundScheme(headers[i + 1] as string)) return true
     }
   }
   return false
@@ -31,15 +31,17 @@ export function bringsBoundAuth(fields: Readonly<Fields>): boolean {
  * Whether a response offers or continues connection-bound authentication, in which case the
  * connection may be authenticated as a user.
  */
-export function offersBoundAuth(fields: Readonly<Fields>): boolean {
-  if (fieldValue(fields, 'persistent-auth') !== undefined) return true
-  if (fieldValue(fields, 'www-authenticate') === undefined) return false
-  return fieldValues(fields, 'www-authenticate').some((challenges) => OFFER.test(challenges))
+export function offersConnectionBoundAuth(headers: Readonly<RawHeaders>): boolean {
+  if (headerValue(headers, 'persistent-auth') !== undefined) return true
+  if (headerValue(headers, 'www-authenticate') === undefined) return false
+  return headerValues(headers, 'www-authenticate').some((challenges) =>
+    CHALLENGE_PATTERN.test(challenges),
+  )
 }
 
 const AUTHORIZATION = 'authorization'
 
-function isBoundScheme(credentials: string): boolean {
+function isConnectionBoundScheme(credentials: string): boolean {
   const space = credentials.search(/[ \t]/)
   const scheme = space === -1 ? credentials : credentials.slice(0, space)
   return SCHEMES.includes(scheme.toLowerCase())

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { readConnection } from './connection.ts'
+import { parseConnectionOptions } from './connection.ts'
 
 test('parseConnectionOptions: collects options and header names from all Connection headers, lowercased', () => {
   const fields = ['Connection', 'Keep-Alive, ,X-Mine', 'connection', 'close']
-  expect(readConnection(fields)).toEqual({
+  expect(parseConnectionOptions(fields)).toEqual({
     close: true,
     keepAlive: true,
     upgrade: false,
@@ -12,7 +12,7 @@ test('parseConnectionOptions: collects options and header names from all Connect
 })
 
 test('parseConnectionOptions: returns no options without a Connection header', () => {
-  expect(readConnection(['A', 'close'])).toEqual({
+  expect(parseConnectionOptions(['A', 'close'])).toEqual({
     close: false,
     keepAlive: false,
     upgrade: false,
@@ -23,8 +23,8 @@ test('parseConnectionOptions: returns no options without a Connection header', (
 test.each(['close', 'Keep-Alive', 'UPGRADE', 'keep-alive, Upgrade'])(
   'parseConnectionOptions: %s parses the same with a second Connection header',
   (value) => {
-    const alone = readConnection(['Connection', value])
-    const beside = readConnection(['Connection', value, 'Connection', ''])
+    const alone = parseConnectionOptions(['Connection', value])
+    const beside = parseConnectionOptions(['Connection', value, 'Connection', ''])
     expect(alone).toEqual(beside)
   },
 )

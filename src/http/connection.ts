@@ -1,7 +1,7 @@
-import { type Fields, fieldValue, fieldCount, listMembers } from './fields.ts'
+import { type RawHeaders, headerValue, headerCount, headerListItems } from './headers.ts'
 
 /** The parsed Connection headers of a message (RFC 9110 §7.6.1, RFC 9112 §9.3). */
-export interface Connection {
+export interface ConnectionOptions {
   readonly close: boolean
   readonly keepAlive: boolean
   /** Whether the Upgrade header applies to this connection. */
@@ -10,25 +10,30 @@ export interface Connection {
   readonly names: ReadonlySet<string>
 }
 
-const NOTHING: Connection = { close: false, keepAlive: false, upgrade: false, names: new Set() }
+const NO_OPTIONS: ConnectionOptions = {
+  close: false,
+  keepAlive: false,
+  upgrade: false,
+  names: new Set(),
+}
 
 /** Fast path: precomputed results for the most common values. */
-const USUAL: ReadonlyMap<string, Connection> = new Map([
-  ['close', { ...NOTHING, close: true }],
-  ['Close', { ...NOTHING, close: true }],
-  ['keep-alive', { ...NOTHING, keepAlive: true }],
-  ['Keep-Alive', { ...NOTHING, keepAlive: true }],
-  ['upgrade', { ...NOTHING, upgrade: true }],
-  ['Upgrade', { ...NOTHING, upgrade: true }],
+const COMMON_VALUES: ReadonlyMap<string, ConnectionOptions> = new Map([
+  ['close', { ...NO_OPTIONS, close: true }],
+  ['Close', { ...NO_OPTIONS, close: true }],
+  ['keep-alive', { ...NO_OPTIONS, keepAlive: true }],
+  ['Keep-Alive', { ...NO_OPTIONS, keepAlive: true }],
+  ['upgrade', { ...NO_OPTIONS, upgrade: true }],
+  ['Upgrade', { ...NO_OPTIONS, upgrade: true }],
 ])
 
 /** Parses all Connection headers of a message. */
-export function readConnection(fields: Readonly<Fields>): Connection {
-  const first = fieldValue(fields, 'connection')
-  if (first === undefined) return NOTHING
-  const usual = USUAL.get(first)
-  if (usual !== undefined && fieldCount(fields, 'connection') === 1) return usual
-  const names = new Set(listMembers(fields, 'connection'))
+export function parseConnectionOptions(headers: Readonly<RawHeaders>): ConnectionOptions {
+  const first = headerValue(headers, 'connection')
+  if (first === undefined) return NO_OPTIONS
+  const precomputed = COMMON_VALUES.get(first)
+  if (precomputed !== undefined && headerCount(headers, 'connection') === 1) return precomputed
+  const names = new Set(headerListItems(headers, 'connection'))
   return {
     close: names.delete('close'),
     keepAlive: names.delete('keep-alive'),
@@ -38,7 +43,7 @@ export function readConnection(fields: Readonly<Fields>): Connection {
 }
 
 /** Whether the connection is kept alive after the message (RFC 9112 §9.3). */
-export function staysOpen(fields: Readonly<Fields>, minorVersion: number): boolean {
-  const { close, keepAlive } = readConnection(fields)
+export function isKeepAlive(headers: Readonly<RawHeaders>, minorVersion: number): boolean {
+  const { close, keepAlive } = parseConnectionOptions(headers)
   return minorVersion === 1 ? !close : keepAlive
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { wantsUpgrade, withoutHopByHop } from './hop-by-hop.ts'
+import { getUpgradeProtocols, withoutHopByHop } from './hop-by-hop.ts'
 
 test('withoutHopByHop: drops hop-by-hop headers and preserves the order and case of the rest', () => {
   const fields = [
@@ -80,17 +80,18 @@ test('withoutHopByHop: does not mutate its argument', () => {
 })
 
 test('getUpgradeProtocols: requires `upgrade` in Connection', () => {
-  expect(wantsUpgrade(['Upgrade', 'WebSocket', 'Connection', 'keep-alive, UPGRADE'])).toBe(
+  expect(getUpgradeProtocols(['Upgrade', 'WebSocket', 'Connection', 'keep-alive, UPGRADE'])).toBe(
     'WebSocket',
   )
-  expect(wantsUpgrade(['Upgrade', 'websocket'])).toBeUndefined()
-  expect(wantsUpgrade(['Upgrade', 'websocket', 'Connection', 'close'])).toBeUndefined()
-  expect(wantsUpgrade(['Connection', 'upgrade'])).toBeUndefined()
-  expect(wantsUpgrade(['Upgrade', '', 'Connection', 'upgrade'])).toBeUndefined()
+  expect(getUpgradeProtocols(['Upgrade', 'websocket'])).toBeUndefined()
+  expect(getUpgradeProtocols(['Upgrade', 'websocket', 'Connection', 'close'])).toBeUndefined()
+  expect(getUpgradeProtocols(['Connection', 'upgrade'])).toBeUndefined()
+  expect(getUpgradeProtocols(['Upgrade', '', 'Connection', 'upgrade'])).toBeUndefined()
 })
 
 test('getUpgradeProtocols: removes h2c and its drafts and keeps other protocols', () => {
-  const asked = (protocols: string) => wantsUpgrade(['Connection', 'Upgrade', 'Upgrade', protocols])
+  const asked = (protocols: string) =>
+    getUpgradeProtocols(['Connection', 'Upgrade', 'Upgrade', protocols])
   expect(asked('h2c')).toBeUndefined()
   expect(asked('H2C')).toBeUndefined()
   expect(asked('h2c-14, h2c')).toBeUndefined()

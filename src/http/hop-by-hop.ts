@@ -1,8 +1,8 @@
-import { readConnection } from './connection.ts'
-import { type Fields, fieldValues, isField, listMembers } from './fields.ts'
+import { parseConnectionOptions } from './connection.ts'
+import { type RawHeaders, headerValues, isHeader, headerListItems } from './headers.ts'
 
 /** Connection-specific headers (RFC 9110 §7.6.1), which HTTP/2 forbids (RFC 9113 §8.2.2). */
-export const CONNECTION_FIELDS: ReadonlySet<string> = new Set([
+export const CONNECTION_HEADERS: ReadonlySet<string> = new Set([
   'connection',
   'keep-alive',
   'proxy-connection',
@@ -21,8 +21,8 @@ export const CONNECTION_FIELDS: ReadonlySet<string> = new Set([
  * HTTP2-Settings is dropped even if Connection does not list it, because it is part of an h2c
  * upgrade (RFC 7540 §3.2.1), which is never forwarded.
  */
-export const HOP_BY_HOP_FIELDS: readonly string[] = [
-  ...CONNECTION_FIELDS,
+export const HOP_BY_HOP_HEADERS: readonly string[] = [
+  ...CONNECTION_HEADERS,
   'http2-settings',
   'proxy-authenticate',
   'proxy-authorization',
@@ -30,13 +30,14 @@ export const HOP_BY_HOP_FIELDS: readonly string[] = [
 
 /** Hop-by-hop header names indexed by length, so that most headers need no string comparison. */
 const BY_LENGTH: readonly (readonly string[])[] = Array.from(
-  { length: Math.max(...HOP_BY_HOP_FIELDS.map(({ length }) => length)) + 1 },
-  (_, length) => HOP_BY_HOP_FIELDS.filter((name) => name.length === length),
+  { length: Math.max(...HOP_BY_HOP_HEADERS.map(({ length }) => length)) + 1 },
+  (_, length) => HOP_BY_HOP_HEADERS.filter((name) => name.length === length),
 )
 
 function isHopByHop(name: string): boolean {
   if (name.length >= BY_LENGTH.length) return false
-  for (const known of BY_LENGTH[name.length] as string[]) if (isField(name, known)) return true
+  for (const candidate of BY_LENGTH[name.length] as string[])
+    if (isHeader(name, candidate)) return true
   return false
 }
 
@@ -44,7 +45,7 @@ function isHopByHop(name: string): boolean {
  * Headers that are kept even if Connection lists them. Without Content-Length the body would be
  * parsed as a second message, and without Host the request would reach a different service.
  */
-const NEVER_NAMED_AWAY: ReadonlySet<string> = new Set(['content-length', 'host', 'trailer'])
+const PROTECTED_HEADERS: ReadonlySet<string> = new Set(['content-length', 'host', 'trailer'])
 
 const KEEP_NONE = (): boolean => false
 
@@ -53,19 +54,20 @@ const KEEP_NONE = (): boolean => false
  * Connection. `keep` can exempt a header (by lowercase name) that Connection lists.
  */
 export function withoutHopByHop(
-  fields: Readonly<Fields>,
+  headers: Readonly<RawHeaders>,
   keep: (lowerName: string) => boolean = KEEP_NONE,
-): Fields {
-  const { names } = readConnection(fields)
-  const kept: Fields = []
+): RawHeaders {
+  const { names } = parseConnectionOptions(headers)
+  const kept: RawHeaders = []
   let teSeen = false
-  for (let i = 0; i < fields.length; i += 2) {
-    const name = fields[i] as string
-    if (name.length === 2 && isField(name, 'te')) {
-      if (!teSeen && listMembers(fields, 'te').includes('trailers')) kept.push(name, 'trailers')
+  for (let i = 0; i < headers.length; i += 2) {
+    const name = headers[i] as string
+    if (name.length === 2 && isHeader(name, 'te')) {
+      if (!teSeen && headerListItems(headers, 'te').includes('trailers'))
+        kept.push(name, 'trailers')
       teSeen = true
-    } else if (!isHopByHop(name) && (names.size === 0 || !isNamed(name, names, keep))) {
-      kept.push(name, fields[i + 1] as string)
+    } else if (!isHopByHop(name) && (names.size === 0 || !isListedForRemoval(name, names, keep))) {
+      kept.push(name, headers[i + 1] as string)
     }
   }
   return kept
@@ -76,25 +78,25 @@ export function withoutHopByHop(
  * out, because requests sent after that upgrade would bypass all of the proxy's checks (RFC 9113
  * §3.1 deprecates it).
  */
-export function wantsUpgrade(fields: Readonly<Fields>): string | undefined {
-  if (!readConnection(fields).upgrade) return undefined
-  const protocols = fieldValues(fields, 'upgrade').join(', ')
-  const granted = /h2c/i.test(protocols) ? withoutH2c(protocols) : protocols
-  return granted === '' ? undefined : granted
+export function getUpgradeProtocols(headers: Readonly<RawHeaders>): string | undefined {
+  if (!parseConnectionOptions(headers).upgrade) return undefined
+  const protocols = headerValues(headers, 'upgrade').join(', ')
+  const allowed = /h2c/i.test(protocols) ? withoutH2c(protocols) : protocols
+  return allowed === '' ? undefined : allowed
 }
 
 /** Removes h2c and its drafts (`h2c-14`) from a list. */
 function withoutH2c(protocols: string): string {
-  const others = protocols.split(',').map((protocol) => protocol.trim())
-  return others.filter((protocol) => !/^h2c(?:$|[-/])/i.test(protocol)).join(', ')
+  const offered = protocols.split(',').map((protocol) => protocol.trim())
+  return offered.filter((protocol) => !/^h2c(?:$|[-/])/i.test(protocol)).join(', ')
 }
 
 /** Whether the header is listed in Connection and is not exempt from removal. */
-function isNamed(
+function isListedForRemoval(
   name: string,
   names: ReadonlySet<string>,
   keep: (lowerName: string) => boolean,
 ): boolean {
   const lowerName = name.toLowerCase()
-  return names.has(lowerName) && !NEVER_NAMED_AWAY.has(lowerName) && !keep(lowerName)
+  return names.has(lowerName) && !PROTECTED_HEADERS.has(lowerName) && !keep(lowerName)
 }

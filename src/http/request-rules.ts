@@ -1,4 +1,4 @@
-import { isField } from './fields.ts'
+import { isHeader } from './headers.ts'
 
 /** Why a request is rejected before processing. The connection is closed after the response. */
 export interface RequestViolation {
@@ -6,38 +6,38 @@ export interface RequestViolation {
   readonly error: string
 }
 
-export const TOO_MANY_FIELDS: RequestViolation = { status: 431, error: 'too many header fields' }
+export const TOO_MANY_HEADERS: RequestViolation = { status: 431, error: 'too many header fields' }
 
 /** Collects and validates the headers that determine a request's framing and host. */
-export class DecidingFields {
+export class FramingAndHostHeaders {
   host = ''
   contentLength: string | undefined
-  private hosts = 0
-  private transferEncodings = 0
+  private hostCount = 0
+  private transferEncodingCount = 0
   private transferEncoding = ''
 
   /** The body framing. Only meaningful if `validate` returns undefined. */
   get body(): 'none' | 'length' | 'chunked' {
-    if (this.transferEncodings > 0) return 'chunked'
+    if (this.transferEncodingCount > 0) return 'chunked'
     return this.contentLength === undefined || this.contentLength === '0' ? 'none' : 'length'
   }
 
   /**
    * Records one header. Switching on the name length rules out almost all other headers cheaply.
    */
-  note(name: string, value: string): void {
+  record(name: string, value: string): void {
     switch (name.length) {
       case 4:
-        if (!isField(name, 'host')) return
-        this.hosts += 1
+        if (!isHeader(name, 'host')) return
+        this.hostCount += 1
         this.host = value
         return
       case 14:
-        if (isField(name, 'content-length')) this.contentLength = value
+        if (isHeader(name, 'content-length')) this.contentLength = value
         return
       case 17:
-        if (!isField(name, 'transfer-encoding')) return
-        this.transferEncodings += 1
+        if (!isHeader(name, 'transfer-encoding')) return
+        this.transferEncodingCount += 1
         this.transferEncoding = value
         return
       default:
@@ -45,7 +45,7 @@ export class DecidingFields {
   }
 
   /** Returns an error message if the recorded headers are invalid. */
-  error(minorVersion: number): string | undefined {
+  validate(minorVersion: number): string | undefined {
     return this.framingError() ?? this.hostError(minorVersion)
   }
 
@@ -54,10 +54,10 @@ export class DecidingFields {
    * possible.
    */
   private framingError(): string | undefined {
-    if (this.transferEncodings === 0) {
+    if (this.transferEncodingCount === 0) {
       return this.contentLength === '' ? 'empty content-length' : undefined
     }
-    if (this.transferEncodings > 1 || this.transferEncoding.toLowerCase() !== 'chunked') {
+    if (this.transferEncodingCount > 1 || this.transferEncoding.toLowerCase() !== 'chunked') {
       return 'unsupported transfer-encoding'
     }
     return this.contentLength === undefined
@@ -67,8 +67,8 @@ export class DecidingFields {
 
   /** RFC 9112 §3.2: exactly one Host in HTTP/1.1, which consists of a host and an optional port. */
   private hostError(minorVersion: number): string | undefined {
-    if (this.hosts > 1) return 'more than one host'
-    if (this.hosts === 0) return minorVersion === 0 ? undefined : 'missing host'
+    if (this.hostCount > 1) return 'more than one host'
+    if (this.hostCount === 0) return minorVersion === 0 ? undefined : 'missing host'
     return isHost(this.host) ? undefined : 'invalid host'
   }
 }
@@ -78,7 +78,7 @@ export function isHost(host: string): boolean {
 }
 
 /** Converts an absolute-form request target to origin-form plus a host (RFC 9112 §3.2.2). */
-export function originForm(
+export function toOriginForm(
   method: string,
   url: string,
   host: string,

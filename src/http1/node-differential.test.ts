@@ -7,14 +7,14 @@ import { expect, test } from 'vitest'
 import { BodyDecoder } from './body/body-decoder.ts'
 import { responseBodyFraming } from './body/body-framing.ts'
 import type { BodyFraming } from './body/body-framing.ts'
-import type { Fields } from '../http/fields.ts'
+import type { RawHeaders } from '../http/headers.ts'
 import { parseRequestHead, parseResponseHead } from './head/head-parser.ts'
 import type { ResponseHead } from './head/head-parser.ts'
 import { HeadReader } from './head/head-reader.ts'
 import { formatRequestHead, formatResponseHead } from './head/head-writer.ts'
 import { RequestReader } from './request-reader.ts'
 import { ResponseReader } from './response-reader.ts'
-import { mayTrail } from './body/trailers.ts'
+import { isAllowedTrailer } from './body/trailers.ts'
 import { HttpViolation } from './head/violation.ts'
 import { repetitions } from '../../test/support/repetitions.ts'
 
@@ -27,9 +27,9 @@ import { repetitions } from '../../test/support/repetitions.ts'
 /** One message as a parser read it. `line` is the content of the first line. */
 interface Message {
   line: (string | number | undefined)[]
-  fields: Fields
+  fields: RawHeaders
   body: string
-  trailers: Fields
+  trailers: RawHeaders
   complete: boolean
 }
 
@@ -54,10 +54,10 @@ function readHead(bytes: Uint8Array): { text: string; rest: Uint8Array } | undef
 
 function readBody(framing: BodyFraming, bytes: Uint8Array) {
   let body = ''
-  let trailers: Fields = []
+  let trailers: RawHeaders = []
   const sink = {
     data: (piece: Uint8Array) => (body += textOf(piece)),
-    end: (fields: Fields) => (trailers = fields),
+    end: (fields: RawHeaders) => (trailers = fields),
   }
   const decoder = new BodyDecoder(framing, sink, { decodeLatin1, trailerBytesMax: 4_096 })
   const rest = bytes.subarray(decoder.push(bytes))
@@ -70,13 +70,13 @@ function ourRequest(bytes: Uint8Array, pieceBytes = bytes.length): Read | undefi
   let isSound = false
   const reader = new RequestReader(
     {
-      head: ({ method, target, minorVersion, fields }) => {
+      head: ({ method, target, minorVersion, headers }) => {
         message.line = [method, target, `1.${minorVersion}`]
-        message.fields = fields
+        message.fields = headers
         // Validating the target and Host is up to the caller.
         isSound = !(
           parseRequestHead(
-            formatRequestHead({ method, target, minorVersion, fields }).slice(0, -2),
+            formatRequestHead({ method, target, minorVersion, headers }).slice(0, -2),
           ) instanceof HttpViolation
         )
       },
@@ -107,7 +107,7 @@ function ourResponse(bytes: Uint8Array, method: string): Read | undefined {
   if (head.status < 200 && head.status !== 101) return ourResponse(read.rest, method)
   const { rest, ...body } = readBody(framing, read.rest)
   const line = [head.status, head.reason, `1.${head.minorVersion}`]
-  return body.complete ? { message: { line, fields: head.fields, ...body }, rest } : undefined
+  return body.complete ? { message: { line, fields: head.headers, ...body }, rest } : undefined
 }
 
 /** A connection whose peer has sent `bytes`, half-closed, and reads everything. */
@@ -122,8 +122,8 @@ const closed = (duplex: Duplex) =>
   new Promise<void>((resolve) => duplex.once('close', () => resolve()))
 
 /** Removes the fields that our parser drops from trailers. */
-function trailing(fields: Fields): Fields {
-  return fields.filter((_, i) => mayTrail((fields[i - (i % 2)] as string).toLowerCase()))
+function trailing(fields: RawHeaders): RawHeaders {
+  return fields.filter((_, i) => isAllowedTrailer((fields[i - (i % 2)] as string).toLowerCase()))
 }
 
 /** Fills in the message while its body arrives. */
@@ -340,12 +340,12 @@ test("parseResponseHead: Node's parser yields the same headers and body for ever
 function ourTolerantResponse(bytes: Uint8Array, method: string, size: number) {
   let head: ResponseHead | undefined
   let body = ''
-  let trailers: Fields = []
+  let trailers: RawHeaders = []
   const sink = {
     informational: () => {},
     head: (final: ResponseHead) => (head = final),
     data: (piece: Uint8Array) => (body += textOf(piece)),
-    end: (fields: Fields) => (trailers = fields),
+    end: (fields: RawHeaders) => (trailers = fields),
   }
   const options = { requestMethod: method, headBytesMax: 16_384, decodeLatin1 }
   const reader = new ResponseReader(sink, options)
@@ -389,15 +389,15 @@ test("ResponseReader: Node's parser agrees on every repaired response", async ()
       const chunks = body === '' ? '' : `${body.length.toString(16)}\r\n${body}\r\n`
       // The agent always writes HTTP/1.1.
       const written = (ours.written as string).replace(/^HTTP\/1\.0/, 'HTTP/1.1')
-      const { status, reason, fields } = head
+      const { status, reason, headers } = head
       const read = parseResponseHead(written.slice(0, -2))
-      expect(read).toMatchObject({ status, reason, minorVersion: 1, fields })
+      expect(read).toMatchObject({ status, reason, minorVersion: 1, headers })
       const whole = written + (isChunked ? `${chunks}0\r\n\r\n` : body)
       const { seen, code } = await nodeResponse(bytesOf(whole), method)
       if (NODE_REFUSES_MORE.has(code) || isTabBehindCoding(whole)) return
       compared += 1
       const line = [head.status, head.reason, '1.1']
-      const message = { line, fields: head.fields, body, trailers: [], complete: true }
+      const message = { line, fields: head.headers, body, trailers: [], complete: true }
       expect({ code, seen }).toEqual({ code: '', seen: message })
       // In lenient mode Node may still reject the response, but must not parse it differently.
       const lenient = await nodeResponse(bytes, method, true)

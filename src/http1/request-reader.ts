@@ -3,8 +3,8 @@ import { BodyDecoder } from './body/body-decoder.ts'
 import type { BodyHandler } from './body/body-decoder.ts'
 import { requestBodyFraming } from './body/body-framing.ts'
 import type { BodyFraming } from './body/body-framing.ts'
-import { CR, isAllOfClass, LF, TOKEN } from '../http/characters.ts'
-import type { Fields } from '../http/fields.ts'
+import { CR, isAllInClass, LF, TOKEN } from '../http/characters.ts'
+import type { RawHeaders } from '../http/headers.ts'
 import { parseRequestLines } from './head/head-parser.ts'
 import type { RequestHead } from './head/head-parser.ts'
 import { HeadReader } from './head/head-reader.ts'
@@ -22,8 +22,8 @@ export interface RequestReaderOptions {
   readonly headBytesMax: number
 }
 
-const NOTHING = new Uint8Array(0)
-const NO_TRAILERS: Fields = []
+const EMPTY = new Uint8Array(0)
+const NO_TRAILERS: RawHeaders = []
 
 /**
  * Parses the requests on a connection, one at a time:
@@ -37,11 +37,11 @@ const NO_TRAILERS: Fields = []
 export class RequestReader {
   private readonly handler: RequestHandler
   private readonly options: RequestReaderOptions
-  private readonly heads: HeadReader
+  private readonly headReader: HeadReader
   private state: 'head' | 'body' | 'done' | 'stopped' = 'head'
   private body: BodyDecoder | undefined
   /** True while a head has been partially received. */
-  isInHead = false
+  hasPartialHead = false
   /** The head of the request that is being read or was rejected. */
   lastHead: RequestHead | undefined
   /** The violation that stopped the reader. Undefined if `stop` stopped it. */
@@ -52,15 +52,15 @@ export class RequestReader {
   constructor(handler: RequestHandler, options: RequestReaderOptions) {
     this.handler = handler
     this.options = options
-    this.heads = new HeadReader(options.headBytesMax, options.decodeLatin1)
+    this.headReader = new HeadReader(options.headBytesMax, options.decodeLatin1)
   }
 
   /** Parses a chunk. Returns any bytes after the end of the request. */
   push(chunk: Uint8Array): Uint8Array {
     assert(this.state !== 'done', 'next() must be called before reading another request')
-    const after = this.read(chunk)
+    const rest = this.read(chunk)
     this.unreadBytes = 0
-    return after
+    return rest
   }
 
   /** Resets the reader for the next request. */
@@ -69,7 +69,7 @@ export class RequestReader {
     this.state = 'head'
     this.body = undefined
     this.lastHead = undefined
-    this.heads.reset()
+    this.headReader.reset()
   }
 
   /** Stops parsing permanently, because the connection is closing. */
@@ -89,39 +89,39 @@ export class RequestReader {
   private read(chunk: Uint8Array): Uint8Array {
     const rest = this.state === 'head' ? this.readHead(chunk) : chunk
     const { body } = this
-    if (body === undefined || this.isStopped) return this.isDone ? rest : NOTHING
+    if (body === undefined || this.isStopped) return this.isDone ? rest : EMPTY
     const end = body.push(rest)
-    if (body.violation !== undefined) this.refuse(body.violation)
-    return this.isDone ? rest.subarray(end) : NOTHING
+    if (body.violation !== undefined) this.reject(body.violation)
+    return this.isDone ? rest.subarray(end) : EMPTY
   }
 
   private readHead(chunk: Uint8Array): Uint8Array {
-    const start = this.isInHead ? 0 : skipLineEnds(chunk)
-    if (start === chunk.length) return NOTHING
-    const progress = this.heads.push(start === 0 ? chunk : chunk.subarray(start))
+    const start = this.hasPartialHead ? 0 : skipLineEnds(chunk)
+    if (start === chunk.length) return EMPTY
+    const progress = this.headReader.push(start === 0 ? chunk : chunk.subarray(start))
     if (progress.kind === 'head') {
-      this.isInHead = false
+      this.hasPartialHead = false
       this.unreadBytes = progress.rest.length
-      this.takeHead(progress.text)
+      this.handleHead(progress.text)
       return progress.rest
     }
-    if (progress.kind === 'violation') this.refuse(progress.violation)
+    if (progress.kind === 'violation') this.reject(progress.violation)
     // Fail early on another protocol, such as TLS, which may never send a head terminator.
-    else if (!this.isInHead && !isTokenByte(chunk[start])) {
-      this.refuse(new HttpViolation('bad-request-line'))
+    else if (!this.hasPartialHead && !isTokenByte(chunk[start])) {
+      this.reject(new HttpViolation('bad-request-line'))
     }
-    this.isInHead = true
-    return NOTHING
+    this.hasPartialHead = true
+    return EMPTY
   }
 
-  private takeHead(text: string): void {
+  private handleHead(text: string): void {
     const head = parseRequestLines(text)
-    if (head instanceof HttpViolation) return this.refuse(head)
+    if (head instanceof HttpViolation) return this.reject(head)
     this.lastHead = head
     const framing = requestBodyFraming(head)
-    if (framing instanceof HttpViolation) return this.refuse(framing)
+    if (framing instanceof HttpViolation) return this.reject(framing)
     const hasBody = framing.kind !== 'none'
-    if (hasBody) this.body = this.decoderOf(framing)
+    if (hasBody) this.body = this.createBodyDecoder(framing)
     this.state = 'body'
     this.handler.head(head, framing)
     // The handler may have rejected the request.
@@ -130,7 +130,7 @@ export class RequestReader {
     this.handler.end(NO_TRAILERS)
   }
 
-  private decoderOf(framing: BodyFraming): BodyDecoder {
+  private createBodyDecoder(framing: BodyFraming): BodyDecoder {
     const { decodeLatin1, headBytesMax } = this.options
     const handler: BodyHandler = {
       data: (bytes) => {
@@ -145,7 +145,7 @@ export class RequestReader {
     return new BodyDecoder(framing, handler, { decodeLatin1, trailerBytesMax: headBytesMax })
   }
 
-  private refuse(violation: HttpViolation): void {
+  private reject(violation: HttpViolation): void {
     this.violation = violation
     this.state = 'stopped'
   }
@@ -159,5 +159,5 @@ function skipLineEnds(chunk: Uint8Array): number {
 }
 
 function isTokenByte(byte: number | undefined): boolean {
-  return byte !== undefined && isAllOfClass(String.fromCharCode(byte), TOKEN)
+  return byte !== undefined && isAllInClass(String.fromCharCode(byte), TOKEN)
 }

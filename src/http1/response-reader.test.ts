@@ -125,7 +125,7 @@ test.each([
     'bodyMayFollow: %j',
   (text, mayFollow) => {
     const fields: string[][] = []
-    const note = (head: { fields: string[] }): void => void fields.push(head.fields)
+    const note = (head: { headers: string[] }): void => void fields.push(head.headers)
     const reader = new ResponseReader(
       { informational: note, head: note, data() {}, end() {} },
       { requestMethod: 'GET', headBytesMax: 200, decodeLatin1 },
@@ -146,7 +146,7 @@ describe('ResponseReader: malformed responses from legacy services', () => {
       const told: unknown[] = []
       const sink = {
         informational: () => {},
-        head: ({ status, fields }: ResponseHead) => told.push(status, fields),
+        head: ({ status, headers }: ResponseHead) => told.push(status, headers),
         data: (bytes: Uint8Array) => told.push(decodeLatin1(bytes, 0, bytes.length)),
         end: () => told.push('end'),
       }

@@ -2,14 +2,14 @@ import { BodyDecoder } from './body/body-decoder.ts'
 import type { BodyHandler } from './body/body-decoder.ts'
 import { responseBodyFraming } from './body/body-framing.ts'
 import type { BodyFraming } from './body/body-framing.ts'
-import { readConnection } from '../http/connection.ts'
-import { fieldValue, withoutField } from '../http/fields.ts'
-import type { Fields } from '../http/fields.ts'
+import { parseConnectionOptions } from '../http/connection.ts'
+import { headerValue, withoutHeader } from '../http/headers.ts'
+import type { RawHeaders } from '../http/headers.ts'
 import { parseResponseHead } from './head/head-parser.ts'
 import type { ResponseHead } from './head/head-parser.ts'
 import { HeadReader } from './head/head-reader.ts'
 import type { DecodeLatin1 } from './head/head-reader.ts'
-import { mendResponseHead, mergedLengths } from './response-mending.ts'
+import { repairResponseHead, mergeContentLengths } from './response-repair.ts'
 import { HttpViolation } from './head/violation.ts'
 
 /** Receives the parts of a response in order. */
@@ -21,7 +21,7 @@ export interface ResponseHandler {
   /** The next bytes of the body, a view into the chunk that was pushed. */
   data(bytes: Uint8Array): void
   /** The response is complete. */
-  end(trailers: Fields): void
+  end(trailers: RawHeaders): void
 }
 
 export interface ResponseReaderOptions {
@@ -39,7 +39,7 @@ export interface ResponseReaderOptions {
   readonly headBytesMax: number
 }
 
-const NOTHING = new Uint8Array(0)
+const EMPTY = new Uint8Array(0)
 
 /** The maximum number of 1xx heads before the final one. */
 export const INFORMATIONAL_MAX = 64
@@ -54,17 +54,17 @@ export const INFORMATIONAL_MAX = 64
 export class ResponseReader {
   private readonly options: ResponseReaderOptions
   private readonly sink: ResponseHandler
-  private readonly heads: HeadReader
-  private informationals = 0
+  private readonly headReader: HeadReader
+  private informationalCount = 0
   private body: BodyDecoder | undefined
-  private switched = false
+  private isUpgraded = false
   private isEndUncertain = false
-  private refused: HttpViolation | undefined
+  private headViolation: HttpViolation | undefined
 
   constructor(sink: ResponseHandler, options: ResponseReaderOptions) {
     this.sink = sink
     this.options = options
-    this.heads = new HeadReader(options.headBytesMax, options.decodeLatin1, true)
+    this.headReader = new HeadReader(options.headBytesMax, options.decodeLatin1, true)
   }
 
   /** Whether the response is complete. */
@@ -74,7 +74,7 @@ export class ResponseReader {
 
   /** Whether a 101 response has switched the connection to another protocol. */
   get upgraded(): boolean {
-    return this.switched
+    return this.isUpgraded
   }
 
   /**
@@ -87,12 +87,12 @@ export class ResponseReader {
    * - an HTTP/1.0 response used Transfer-Encoding, which makes the framing faulty (RFC 9112 §6.1).
    */
   get bodyMayFollow(): boolean {
-    return this.isEndUncertain || this.heads.hadBareLineFeed
+    return this.isEndUncertain || this.headReader.hadBareLineFeed
   }
 
   /** Why the response was rejected. Nothing is parsed after a violation. */
   get violation(): HttpViolation | undefined {
-    return this.refused ?? this.body?.violation
+    return this.headViolation ?? this.body?.violation
   }
 
   /** Parses a chunk. Returns any bytes after the end of the response or after a 101. */
@@ -100,7 +100,7 @@ export class ResponseReader {
     const rest = this.body === undefined ? this.readHeads(chunk) : chunk
     if (this.body === undefined || this.violation !== undefined) return rest
     const end = this.body.push(rest)
-    return end === rest.length ? NOTHING : rest.subarray(end)
+    return end === rest.length ? EMPTY : rest.subarray(end)
   }
 
   /** Signals EOF, and returns whether the response was complete. */
@@ -110,13 +110,13 @@ export class ResponseReader {
 
   private readHeads(chunk: Uint8Array): Uint8Array {
     let rest = chunk
-    while (this.body === undefined && !this.switched && this.refused === undefined) {
-      const progress = this.heads.push(rest)
+    while (this.body === undefined && !this.isUpgraded && this.headViolation === undefined) {
+      const progress = this.headReader.push(rest)
       if (progress.kind === 'more') return rest.subarray(rest.length)
       if (progress.kind === 'violation') {
-        this.refused = progress.violation
+        this.headViolation = progress.violation
       } else {
-        rest = this.takeText(progress.text, progress.rest)
+        rest = this.parseHeadText(progress.text, progress.rest)
       }
     }
     return rest
@@ -126,43 +126,44 @@ export class ResponseReader {
    * Parses a head, repairing it if necessary, and returns the bytes after it. With bare LFs, the
    * head may end before `text` does.
    */
-  private takeText(text: string, rest: Uint8Array): Uint8Array {
+  private parseHeadText(text: string, rest: Uint8Array): Uint8Array {
     const parsed = parseResponseHead(text)
     if (!(parsed instanceof HttpViolation)) {
-      this.takeHead(parsed)
+      this.handleHead(parsed)
       return rest
     }
-    const mended = mendResponseHead(text)
-    const head = mended === undefined ? parsed : parseResponseHead(mended.text)
-    if (mended === undefined || head instanceof HttpViolation) {
-      this.refused = parsed
+    const repaired = repairResponseHead(text)
+    const head = repaired === undefined ? parsed : parseResponseHead(repaired.text)
+    if (repaired === undefined || head instanceof HttpViolation) {
+      this.headViolation = parsed
       return rest
     }
-    this.isEndUncertain ||= mended.hadBareLineFeed
-    this.takeHead(head)
-    return mended.after === undefined ? rest : joined(mended.after, rest)
+    this.isEndUncertain ||= repaired.hadBareLineFeed
+    this.handleHead(head)
+    return repaired.after === undefined ? rest : prependText(repaired.after, rest)
   }
 
-  private takeHead(parsed: ResponseHead): void {
+  private handleHead(parsed: ResponseHead): void {
     const framing = responseBodyFraming(parsed, this.options.requestMethod)
     if (framing instanceof HttpViolation && framing.code === 'bad-content-length') {
-      const fields = mergedLengths(parsed.fields)
-      if (fields !== undefined && fields.length < parsed.fields.length) {
-        return this.takeHead({ ...parsed, fields })
+      const headers = mergeContentLengths(parsed.headers)
+      if (headers !== undefined && headers.length < parsed.headers.length) {
+        return this.handleHead({ ...parsed, headers })
       }
     }
-    this.isEndUncertain ||= parsed.minorVersion === 0 && hasCoding(parsed)
-    const head = parsed.status < 200 || parsed.status === 204 ? this.lengthless(parsed) : parsed
-    if (framing instanceof HttpViolation) this.refused = framing
-    else if (head.status === 101) this.takeUpgrade(head, framing)
-    else if (head.status < 200) this.takeInformational(head)
-    else this.takeAnswer(head, this.withTrailers(head, framing))
+    this.isEndUncertain ||= parsed.minorVersion === 0 && hasTransferEncoding(parsed)
+    const head =
+      parsed.status < 200 || parsed.status === 204 ? this.stripContentLength(parsed) : parsed
+    if (framing instanceof HttpViolation) this.headViolation = framing
+    else if (head.status === 101) this.handleUpgrade(head, framing)
+    else if (head.status < 200) this.handleInformational(head)
+    else this.handleFinalHead(head, this.withTrailers(head, framing))
   }
 
-  private withTrailers({ fields }: ResponseHead, framing: BodyFraming): BodyFraming {
+  private withTrailers({ headers }: ResponseHead, framing: BodyFraming): BodyFraming {
     const { trailersOption } = this.options
     if (trailersOption === undefined || framing.kind !== 'length') return framing
-    const hasTrailers = readConnection(fields).names.has(trailersOption)
+    const hasTrailers = parseConnectionOptions(headers).names.has(trailersOption)
     return hasTrailers ? { ...framing, hasTrailers } : framing
   }
 
@@ -170,58 +171,58 @@ export class ResponseReader {
    * Removes Content-Length from 1xx and 204 responses (RFC 9110 §8.6), because some clients would
    * wait for a body.
    */
-  private lengthless(head: ResponseHead): ResponseHead {
-    const length = fieldValue(head.fields, 'content-length')
-    this.isEndUncertain ||= hasCoding(head) || (length !== undefined && length !== '0')
+  private stripContentLength(head: ResponseHead): ResponseHead {
+    const length = headerValue(head.headers, 'content-length')
+    this.isEndUncertain ||= hasTransferEncoding(head) || (length !== undefined && length !== '0')
     if (length === undefined) return head
-    return { ...head, fields: withoutField(head.fields, 'content-length') }
+    return { ...head, headers: withoutHeader(head.headers, 'content-length') }
   }
 
-  private takeInformational(head: ResponseHead): void {
-    this.informationals += 1
-    if (this.informationals > INFORMATIONAL_MAX) {
-      this.refused = new HttpViolation('too-many-informational')
+  private handleInformational(head: ResponseHead): void {
+    this.informationalCount += 1
+    if (this.informationalCount > INFORMATIONAL_MAX) {
+      this.headViolation = new HttpViolation('too-many-informational')
       return
     }
-    this.heads.reset()
+    this.headReader.reset()
     this.sink.informational(head)
   }
 
-  private takeUpgrade(head: ResponseHead, framing: BodyFraming): void {
+  private handleUpgrade(head: ResponseHead, framing: BodyFraming): void {
     const { mayUpgrade = false } = this.options
     if (mayUpgrade === false) {
-      this.refused = new HttpViolation('unasked-switch')
+      this.headViolation = new HttpViolation('unasked-switch')
       return
     }
-    this.switched = true
+    this.isUpgraded = true
     if (mayUpgrade === true) return this.sink.head(head, framing)
-    const fields = withoutField(head.fields, 'sec-websocket-accept')
-    this.takeAnswer({ ...head, status: 200, reason: 'OK', fields }, { kind: 'until-close' })
+    const headers = withoutHeader(head.headers, 'sec-websocket-accept')
+    this.handleFinalHead({ ...head, status: 200, reason: 'OK', headers }, { kind: 'until-close' })
   }
 
-  private takeAnswer(head: ResponseHead, framing: BodyFraming): void {
-    if (this.options.mayUpgrade === 'as-body' && head.status < 300 && !this.switched) {
-      this.refused = new HttpViolation('no-switch')
+  private handleFinalHead(head: ResponseHead, framing: BodyFraming): void {
+    if (this.options.mayUpgrade === 'as-body' && head.status < 300 && !this.isUpgraded) {
+      this.headViolation = new HttpViolation('no-switch')
       return
     }
     this.body = new BodyDecoder(framing, this.sink satisfies BodyHandler, {
       decodeLatin1: this.options.decodeLatin1,
       trailerBytesMax: this.options.headBytesMax,
-      takesPaddedSizes: true,
+      allowsPaddedSizes: true,
     })
     this.sink.head(head, framing)
   }
 }
 
-function hasCoding({ fields }: ResponseHead): boolean {
-  return fieldValue(fields, 'transfer-encoding') !== undefined
+function hasTransferEncoding({ headers }: ResponseHead): boolean {
+  return headerValue(headers, 'transfer-encoding') !== undefined
 }
 
 /**
  * Converts text that was decoded past the end of the head back to bytes, restores the CRLF that the
  * head reader stripped, and appends `rest`.
  */
-function joined(after: string, rest: Uint8Array): Uint8Array {
+function prependText(after: string, rest: Uint8Array): Uint8Array {
   const text = `${after}\r\n`
   const bytes = new Uint8Array(text.length + rest.length)
   for (let i = 0; i < text.length; i += 1) bytes[i] = text.charCodeAt(i)

@@ -1,4 +1,4 @@
-import { type Fields, fieldValue } from '../http/fields.ts'
+import { type RawHeaders, headerValue } from '../http/headers.ts'
 
 /** The default time that an agent waits for a response to start. */
 export const AGENT_TIMEOUT_MS = 120_000
@@ -6,11 +6,11 @@ export const AGENT_TIMEOUT_MS = 120_000
  * How much longer a node waits than an agent, so that the agent's more specific error arrives
  * first.
  */
-const NODE_LEAD_MS = 10_000
-export const NODE_TIMEOUT_MS = AGENT_TIMEOUT_MS + NODE_LEAD_MS
+const NODE_MARGIN_MS = 10_000
+export const NODE_TIMEOUT_MS = AGENT_TIMEOUT_MS + NODE_MARGIN_MS
 
 /** Upper bound for a client-requested timeout. */
-const ASKED_MAX_MS = 3_600_000
+const GRPC_TIMEOUT_MAX_MS = 3_600_000
 
 /** The `grpc-timeout` format: up to eight digits and a unit ("gRPC over HTTP2", Requests). */
 const GRPC_TIMEOUT = /^(\d{1,8})([HMSmun])$/
@@ -27,17 +27,19 @@ const UNIT_MS: Readonly<Record<string, number>> = {
  * Returns the agent's response timeout for a request. `settingMs` is the `timeout` setting, which
  * `grpc-timeout` can extend only if it has its default value.
  */
-export function agentTimeoutMs(settingMs: number, fields: Readonly<Fields>): number {
-  return settingMs === AGENT_TIMEOUT_MS ? Math.max(settingMs, askedMs(fields)) : settingMs
+export function agentTimeoutMs(settingMs: number, headers: Readonly<RawHeaders>): number {
+  return settingMs === AGENT_TIMEOUT_MS
+    ? Math.max(settingMs, parseGrpcTimeoutMs(headers))
+    : settingMs
 }
 
 /**
  * Returns the node's response timeout for a request. `settingMs` is the `proxy.timeout` setting,
  * which `grpc-timeout` can extend only if it has its default value.
  */
-export function nodeTimeoutMs(settingMs: number, fields: Readonly<Fields>): number {
+export function nodeTimeoutMs(settingMs: number, headers: Readonly<RawHeaders>): number {
   if (settingMs !== NODE_TIMEOUT_MS) return settingMs
-  return Math.max(settingMs, askedMs(fields) + NODE_LEAD_MS)
+  return Math.max(settingMs, parseGrpcTimeoutMs(headers) + NODE_MARGIN_MS)
 }
 
 /**
@@ -45,9 +47,9 @@ export function nodeTimeoutMs(settingMs: number, fields: Readonly<Fields>): numb
  * timeout: the client enforces its own deadline, and must not be able to make a service appear to
  * time out.
  */
-function askedMs(fields: Readonly<Fields>): number {
-  const value = fieldValue(fields, 'grpc-timeout')
+function parseGrpcTimeoutMs(headers: Readonly<RawHeaders>): number {
+  const value = headerValue(headers, 'grpc-timeout')
   if (value === undefined) return 0
   const [, count = '0', unit = ''] = GRPC_TIMEOUT.exec(value) ?? []
-  return Math.min(Math.ceil(Number(count) * (UNIT_MS[unit] ?? 0)), ASKED_MAX_MS)
+  return Math.min(Math.ceil(Number(count) * (UNIT_MS[unit] ?? 0)), GRPC_TIMEOUT_MAX_MS)
 }

@@ -87,12 +87,15 @@ test.each([
   [[], 'lost 8'],
   [[frames.goAway(1, 0)], 'lost 8'],
   [[frames.goAway(1, 7)], 'peer-go-away 7'],
-])('an accepted request is not marked unprocessed when the transport closes (%#)', (sent, cause) => {
-  const client = new ScriptedClient().open().send(...sent)
-  client.clear().connection.lost()
-  expect(client.heard()).toEqual([`1 closed ${cause}`, `closed ${cause}`])
-  expect([client.stream(1).cause?.isOfConnection, client.sent()]).toEqual([true, []])
-})
+])(
+  'an accepted request is not marked unprocessed when the transport closes (%#)',
+  (sent, cause) => {
+    const client = new ScriptedClient().open().send(...sent)
+    client.clear().connection.onTransportClosed()
+    expect(client.heard()).toEqual([`1 closed ${cause}`, `closed ${cause}`])
+    expect([client.stream(1).cause?.isConnectionLevel, client.sent()]).toEqual([true, []])
+  },
+)
 
 test("a client respects the server's concurrent stream limit, and sends GOAWAY only after its last stream", () => {
   const client = new ScriptedClient().send(frames.settings([[3, 1]])).open()
@@ -105,7 +108,7 @@ test("a client respects the server's concurrent stream limit, and sends GOAWAY o
 test("the connection's closed event follows those of its streams, even if a stream handler closes it", () => {
   const client = new ScriptedClient()
   const events: string[][] = []
-  client.connection.open({ method: 'GET', fields: [] }, false, {
+  client.connection.open({ method: 'GET', headers: [] }, false, {
     data: () => {},
     drain: () => {},
     end: () => client.connection.close(0),

@@ -1,10 +1,10 @@
 import { assert } from '../std/assert.ts'
-import type { Cause } from './cause.ts'
+import type { CloseCause } from './close-cause.ts'
 import type { ConnectionConfig } from './config.ts'
 import { Connection, type ConnectionHost } from './connection.ts'
 import { ErrorCode, PREFACE, UINT31_MAX } from './frame/frame.ts'
 import { Setting } from './frame/settings.ts'
-import { type RequestHead, requestList } from './message.ts'
+import { type RequestHead, toRequestHeaderList } from './message.ts'
 import type { Stream, StreamHandler } from './stream/stream.ts'
 
 /**
@@ -19,7 +19,7 @@ export class ClientConnection extends Connection<ConnectionHost> {
     // The service responds to many unrelated clients, so one of them must not trip flood limits.
     super({ ...config, isShared: true }, host, false)
     host.write(PREFACE)
-    this.begin([[Setting.enablePush, 0]], nowMs)
+    this.sendInitialFrames([[Setting.enablePush, 0]], nowMs)
   }
 
   /** Whether a new stream can be opened now. */
@@ -31,7 +31,7 @@ export class ClientConnection extends Connection<ConnectionHost> {
 
   /** The remaining connection-level send window, shared by all streams (§6.9.1). */
   get sendWindowBytes(): number {
-    return this.streams.line.windowBytes
+    return this.streams.scheduler.windowBytes
   }
 
   /** Whether a stream was ever opened. */
@@ -42,13 +42,16 @@ export class ClientConnection extends Connection<ConnectionHost> {
   /** Opens a stream by sending a request head. Returns undefined unless `canOpen` is true. */
   open(head: RequestHead, hasBody: boolean, handler: StreamHandler): Stream | undefined {
     if (!this.canOpen) return undefined
-    const mayExtend = this.streams.peerSettings.takesExtendedConnect
-    assert(head.protocol === undefined || mayExtend, ':protocol requires the server to enable extended CONNECT')
+    const supportsExtendedConnect = this.streams.peerSettings.allowsExtendedConnect
+    assert(
+      head.protocol === undefined || supportsExtendedConnect,
+      ':protocol requires the server to enable extended CONNECT',
+    )
     const stream = this.streams.add(this.streams.lastId + 2, head.method)
     // Stream IDs cannot be reused (§5.1.1), so drain once they run out.
     if (stream.id === UINT31_MAX) this.isDraining = true
     stream.attach(handler)
-    this.streams.sendFields(stream.id, requestList(head), !hasBody)
+    this.streams.sendHeaders(stream.id, toRequestHeaderList(head), !hasBody)
     if (!hasBody) stream.sentEnd()
     return stream
   }
@@ -62,14 +65,14 @@ export class ClientConnection extends Connection<ConnectionHost> {
     this.closeIfDrained()
   }
 
-  protected peerOpened(id: number): void {
-    this.violated(ErrorCode.protocol, `headers on stream ${id}, which is idle`)
+  protected onStreamOpened(id: number): void {
+    this.failProtocol(ErrorCode.protocol, `headers on stream ${id}, which is idle`)
   }
 
-  protected peerExcluded(lastId: number, code: number): void {
-    const cause: Cause = { kind: 'peer-go-away', code, detail: 'the server is going away' }
+  protected onGoAwayLastId(lastId: number, code: number): void {
+    const cause: CloseCause = { kind: 'peer-go-away', code, detail: 'the server is going away' }
     for (const stream of this.streams.members()) {
-      if (stream.id > lastId) stream.peerExcluded(cause)
+      if (stream.id > lastId) stream.closeUnprocessed(cause)
     }
   }
 }

@@ -1,4 +1,4 @@
-import type { HeldBudget } from '../std/held-budget.ts'
+import type { ReceiveBudget } from '../std/receive-budget.ts'
 
 /** HTTP/2 connection settings. The two timeouts below are a connection's only timers. */
 export interface ConnectionConfig {
@@ -9,14 +9,14 @@ export interface ConnectionConfig {
    */
   readonly headBytesMax: number
   /** Maximum number of headers in a head or trailers, including pseudo-headers. */
-  readonly fieldsMax: number
+  readonly headersMax: number
   /** Initial size of a stream's receive window. Must be at least 65,535. */
   readonly windowBytes: number
   /** Maximum size to which a stream's receive window can grow. */
   readonly windowBytesMax: number
   /** Maximum received but unconsumed bytes across all streams. Above it, streams are evicted. */
   readonly heldBytesMax: number
-  readonly budget?: HeldBudget | undefined
+  readonly budget?: ReceiveBudget | undefined
   /**
    * Whether the connection carries streams of unrelated clients, because the peer is a proxy or a
    * service. Frames that a single client can trigger are then exempt from flood limits, which would
@@ -26,7 +26,7 @@ export interface ConnectionConfig {
   /** Maximum stream resets per second, whether sent by the client or caused by its errors. */
   readonly resetsMax: number
   /** Whether a server accepts extended CONNECT with `:protocol` (RFC 8441). */
-  readonly takesExtendedConnect: boolean
+  readonly allowsExtendedConnect: boolean
   /** A stream is reset if none of its queued data can be sent for this long. 0 disables this. */
   readonly writeStallTimeoutMs: number
   /** Maximum delay between the two GOAWAY frames of a server's graceful shutdown. */
@@ -36,13 +36,13 @@ export interface ConnectionConfig {
 export const DEFAULT_CONNECTION_CONFIG: ConnectionConfig = {
   streamsMax: 250,
   headBytesMax: 64 * 1024,
-  fieldsMax: 1_000,
+  headersMax: 1_000,
   windowBytes: 256 * 1024,
   windowBytesMax: 16 * 1024 * 1024,
   heldBytesMax: 128 * 1024 * 1024,
   isShared: false,
   resetsMax: 500,
-  takesExtendedConnect: false,
+  allowsExtendedConnect: false,
   writeStallTimeoutMs: 0,
   goAwayGraceMs: 5_000,
 }

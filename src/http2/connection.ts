@@ -1,6 +1,6 @@
-import { type Fields, textBytes } from '../http/fields.ts'
+import { type RawHeaders, headerTextBytes } from '../http/headers.ts'
 import { assert } from '../std/assert.ts'
-import type { Cause } from './cause.ts'
+import type { CloseCause } from './close-cause.ts'
 import type { ConnectionConfig } from './config.ts'
 import type { FloodKind } from './flood-guard.ts'
 import { FieldBlock } from './frame/field-block.ts'
@@ -17,7 +17,7 @@ import {
   Violation,
 } from './frame/frame.ts'
 import {
-  changedSettings,
+  applySettings,
   DEFAULT_WINDOW_BYTES,
   encodeSettings,
   type PeerSettings,
@@ -33,14 +33,14 @@ import { type FrameEvent, STATES } from './stream/stream-state.ts'
 /** Callbacks that a connection needs from its owner. They run synchronously and must not throw. */
 export interface ConnectionHost extends StreamSetHost {
   /** Called whenever the peer's SETTINGS have been applied. */
-  settled?(): void
+  peerSettingsChanged?(): void
   /** Called on the peer's first GOAWAY. Streams that the peer has accepted continue. */
   peerGoAway?(code: number): void
   /**
    * The final callback, after all streams have closed. The host must flush pending writes and close
    * the transport. `cause` is undefined after a graceful shutdown.
    */
-  closed(cause: Cause | undefined): void
+  closed(cause: CloseCause | undefined): void
 }
 
 /**
@@ -69,7 +69,7 @@ const HEAD_BYTES_PER_FRAME = 512
 /** How many control frame replies a peer can trigger while the transport is congested. */
 const UNREAD_REPLIES_MAX = 10_000
 
-const OVERFLOW = 'a window beyond 2^31 - 1'
+const WINDOW_OVERFLOW = 'a window beyond 2^31 - 1'
 
 /**
  * A sans-I/O HTTP/2 connection: bytes and `nowMs` go in, bytes and events come out. This is the
@@ -85,7 +85,7 @@ export abstract class Connection<Host extends ConnectionHost> {
   protected readonly host: Host
   protected readonly streams: StreamSet
   /** The highest peer-initiated stream ID that was passed to the owner. */
-  protected lastTakenId = 0
+  protected lastAcceptedId = 0
   /** The error code of the peer's most recent GOAWAY. */
   protected peerGoAwayCode: number | undefined
   /** Whether the connection closes once its last stream ends. */
@@ -96,19 +96,22 @@ export abstract class Connection<Host extends ConnectionHost> {
   private hasSettings = false
   /** When our SETTINGS were sent. Undefined once they are acknowledged. */
   private settingsSentMs: number | undefined
-  private owedBytes = 0
+  private pendingCreditBytes = 0
   private unreadReplies = 0
   /** The writer's `controlBytes` at the time the transport became congested. */
   private congestedAtBytes = 0
   /** Work done so far in the current `receive` call, measured in frames. */
   private work = 0
   private isReceiving = false
-  private isOver = false
+  private hasClosed = false
 
   protected constructor(config: ConnectionConfig, host: Host, isServer: boolean) {
     const { windowBytes, windowBytesMax } = config
     assert(windowBytes >= DEFAULT_WINDOW_BYTES, 'windowBytes must be at least the protocol default')
-    assert(windowBytes <= windowBytesMax && windowBytesMax <= UINT31_MAX, 'windowBytesMax is out of range')
+    assert(
+      windowBytes <= windowBytesMax && windowBytesMax <= UINT31_MAX,
+      'windowBytesMax is out of range',
+    )
     this.host = host
     this.reader = new FrameReader(isServer)
     this.streams = new StreamSet(config, isServer, host, () => this.closeIfDrained())
@@ -124,7 +127,7 @@ export abstract class Connection<Host extends ConnectionHost> {
   }
 
   get isClosed(): boolean {
-    return this.isOver
+    return this.hasClosed
   }
 
   /** Undefined until the peer's first SETTINGS. */
@@ -144,20 +147,20 @@ export abstract class Connection<Host extends ConnectionHost> {
    * well HPACK compressed it.
    */
   receive(bytes: Uint8Array, nowMs: number, framesMax = Number.POSITIVE_INFINITY): Uint8Array {
-    if (this.isOver) return NO_BYTES
+    if (this.hasClosed) return NO_BYTES
     assert(!this.isReceiving, 'receive() is not reentrant')
     this.isReceiving = true
     this.streams.nowMs = nowMs
     this.reader.push(bytes)
-    for (this.work = 0; this.work < framesMax && !this.isOver; this.work++) {
+    for (this.work = 0; this.work < framesMax && !this.hasClosed; this.work++) {
       const frame = this.reader.next()
       if (frame === undefined) break
-      if (frame instanceof Violation) this.violated(frame.code, frame.rule)
+      if (frame instanceof Violation) this.failProtocol(frame.code, frame.rule)
       else this.onFrame(frame)
     }
     this.isReceiving = false
     const rest = this.reader.takeRest()
-    return this.isOver ? NO_BYTES : rest
+    return this.hasClosed ? NO_BYTES : rest
   }
 
   /** Enforces the configured timeouts. Call it about once per second. */
@@ -171,13 +174,13 @@ export abstract class Connection<Host extends ConnectionHost> {
    * means that the transport accepted some bytes and has not stalled.
    */
   setCongested(isCongested: boolean): void {
-    const { line, writer } = this.streams
-    if (line.isCongested) line.movedMs = this.streams.clockMs()
+    const { scheduler, writer } = this.streams
+    if (scheduler.isCongested) scheduler.lastProgressMs = this.streams.clockMs()
     else this.congestedAtBytes = writer.controlBytes
-    line.isCongested = isCongested
+    scheduler.isCongested = isCongested
     if (isCongested) return
     this.unreadReplies = 0
-    line.run()
+    scheduler.run()
   }
 
   /** Closes the connection and all streams immediately, sending GOAWAY with this `ErrorCode`. */
@@ -186,31 +189,38 @@ export abstract class Connection<Host extends ConnectionHost> {
   }
 
   /** Like `close`, but with a cause supplied by the caller. */
-  fail(cause: Cause): void {
-    if (this.isOver) return
-    this.streams.writer.goAway(this.lastTakenId, cause.code)
+  fail(cause: CloseCause): void {
+    if (this.hasClosed) return
+    this.streams.writer.goAway(this.lastAcceptedId, cause.code)
     this.end(cause)
   }
 
   /** Tells the connection that its transport has closed. */
-  lost(): void {
-    const cause: Cause = { kind: 'lost', code: ErrorCode.cancel, detail: 'the connection ended' }
+  onTransportClosed(): void {
+    const cause: CloseCause = {
+      kind: 'lost',
+      code: ErrorCode.cancel,
+      detail: 'the connection ended',
+    }
     this.end(this.peerError() ?? cause)
   }
 
   /** Handles HEADERS on an idle stream. `list` is undefined if the head exceeds a limit. */
-  protected abstract peerOpened(id: number, list: Fields | undefined, isLast: boolean): void
+  protected abstract onStreamOpened(id: number, list: RawHeaders | undefined, isLast: boolean): void
 
   /** Handles a GOAWAY: the peer will not process any of our streams above `lastId`. */
-  protected abstract peerExcluded(lastId: number, code: number): void
+  protected abstract onGoAwayLastId(lastId: number, code: number): void
 
   /** Handles a PING acknowledgement. */
-  protected pingAnswered(_value: number): void {
-    this.count('noop')
+  protected onPingAck(_value: number): void {
+    this.checkFloodLimit('noop')
   }
 
   /** Sends the initial frames (RFC 9113 §3.4), including the role-specific settings. */
-  protected begin(settings: readonly (readonly [number, number])[], nowMs: number): void {
+  protected sendInitialFrames(
+    settings: readonly (readonly [number, number])[],
+    nowMs: number,
+  ): void {
     const { config, writer } = this.streams
     this.streams.nowMs = nowMs
     this.settingsSentMs = nowMs
@@ -226,89 +236,89 @@ export abstract class Connection<Host extends ConnectionHost> {
 
   /** Memory used by non-DATA frames written since the transport became congested. */
   protected get unreadControlBytes(): number {
-    const { line, writer } = this.streams
-    return line.isCongested ? writer.controlBytes - this.congestedAtBytes : 0
+    const { scheduler, writer } = this.streams
+    return scheduler.isCongested ? writer.controlBytes - this.congestedAtBytes : 0
   }
 
   protected closeIfDrained(): void {
-    if (!this.isDraining || this.streams.size > 0 || this.isOver) return
+    if (!this.isDraining || this.streams.size > 0 || this.hasClosed) return
     this.sendLastGoAway()
     this.end(this.peerError())
   }
 
   protected sendLastGoAway(): void {
-    this.streams.writer.goAway(this.lastTakenId, ErrorCode.none)
+    this.streams.writer.goAway(this.lastAcceptedId, ErrorCode.none)
   }
 
   /** Sends RST_STREAM for a stream ID that has no stream object. */
   protected refuse(id: number, code: number): void {
     this.streams.discard(id)
-    if (this.mayReply()) this.streams.writer.reset(id, code)
+    if (this.checkReplyLimit()) this.streams.writer.reset(id, code)
   }
 
   /** Counts events against a flood limit. Returns false if that closed the connection. */
-  protected count(kind: FloodKind, events = 1): boolean {
-    if (!this.streams.flood.admits(kind, this.streams.nowMs, events)) this.flooded(kind)
-    return !this.isOver
+  protected checkFloodLimit(kind: FloodKind, events = 1): boolean {
+    if (!this.streams.flood.allow(kind, this.streams.nowMs, events)) this.failFlood(kind)
+    return !this.hasClosed
   }
 
-  protected violated(code: number, detail: string): void {
+  protected failProtocol(code: number, detail: string): void {
     this.fail({ kind: 'protocol', code, detail })
   }
 
   private onFrame(frame: Frame): void {
     const { type } = frame
     if (!this.hasSettings && (type !== FrameType.settings || (frame.flags & Flag.ack) !== 0)) {
-      return this.violated(ErrorCode.protocol, 'the first frame is not SETTINGS')
+      return this.failProtocol(ErrorCode.protocol, 'the first frame is not SETTINGS')
     }
-    if (this.block !== undefined) return this.continuation(this.block, frame)
+    if (this.block !== undefined) return this.onContinuation(this.block, frame)
     switch (type) {
       case FrameType.data:
-        return this.data(frame)
+        return this.onData(frame)
       case FrameType.headers:
-        return this.headers(frame)
+        return this.onHeaders(frame)
       case FrameType.reset:
-        return this.reset(frame)
+        return this.onReset(frame)
       case FrameType.settings:
         return this.onSettings(frame)
       case FrameType.ping:
-        return this.ping(frame)
+        return this.onPing(frame)
       case FrameType.goAway:
-        return this.peerLeaves(frame)
+        return this.onGoAway(frame)
       case FrameType.windowUpdate:
-        return this.windowUpdate(frame)
+        return this.onWindowUpdate(frame)
       case FrameType.pushPromise:
-        return this.violated(ErrorCode.protocol, 'PUSH_PROMISE')
+        return this.failProtocol(ErrorCode.protocol, 'PUSH_PROMISE')
       case FrameType.continuation:
-        return this.violated(ErrorCode.protocol, 'CONTINUATION without HEADERS')
+        return this.failProtocol(ErrorCode.protocol, 'CONTINUATION without HEADERS')
       default:
         // PRIORITY (§5.3.2) and extension frame types (§5.5) are ignored.
-        this.count('noop')
+        this.checkFloodLimit('noop')
     }
   }
 
   /** Handles DATA (§6.1). Discarded DATA still counts against the connection window. */
-  private data(frame: Frame): void {
+  private onData(frame: Frame): void {
     const isEnd = (frame.flags & Flag.endStream) !== 0
     const endsStream = isEnd && this.streams.get(frame.streamId) !== undefined
     if (frame.payload.length < TINY_DATA_BYTES && !endsStream) {
       // A client can make a proxy or service send one-byte frames, but not empty ones.
-      const isIdle = frame.payload.length === 0 && this.streams.config.isShared && !isEnd
-      if (!this.count(isIdle ? 'noop' : 'tinyData')) return
+      const isEmptyFrame = frame.payload.length === 0 && this.streams.config.isShared && !isEnd
+      if (!this.checkFloodLimit(isEmptyFrame ? 'noop' : 'tinyData')) return
     }
-    this.owedBytes += frame.length
-    if (this.owedBytes >= CONNECTION_WINDOW_BYTES / 2) {
-      this.streams.writer.windowUpdate(0, this.owedBytes)
-      this.owedBytes = 0
+    this.pendingCreditBytes += frame.length
+    if (this.pendingCreditBytes >= CONNECTION_WINDOW_BYTES / 2) {
+      this.streams.writer.windowUpdate(0, this.pendingCreditBytes)
+      this.pendingCreditBytes = 0
     }
-    const stream = this.streamFor('data', frame.streamId)
-    if (stream !== undefined) this.streamError(stream, stream.peerData(frame))
+    const stream = this.resolveStream('data', frame.streamId)
+    if (stream !== undefined) this.streamError(stream, stream.onData(frame))
   }
 
   /** §6.2 */
-  private headers(frame: Frame): void {
+  private onHeaders(frame: Frame): void {
     if ((frame.flags & Flag.endHeaders) !== 0) {
-      return this.fieldBlock(frame.streamId, frame.payload, (frame.flags & Flag.endStream) !== 0)
+      return this.onFieldBlock(frame.streamId, frame.payload, (frame.flags & Flag.endStream) !== 0)
     }
     const { headBytesMax } = this.streams.config
     this.block = new FieldBlock(frame, Math.max(BLOCK_BYTES_MIN, BLOCK_FACTOR * headBytesMax))
@@ -316,73 +326,79 @@ export abstract class Connection<Host extends ConnectionHost> {
   }
 
   /** §6.10 */
-  private continuation(block: FieldBlock, frame: Frame): void {
+  private onContinuation(block: FieldBlock, frame: Frame): void {
     if (frame.type !== FrameType.continuation || frame.streamId !== block.streamId) {
-      return this.violated(ErrorCode.protocol, 'another frame within a field block')
+      return this.failProtocol(ErrorCode.protocol, 'another frame within a field block')
     }
     block.add(frame.payload)
-    if (block.isShredded || block.isEndless) return this.flooded('continuation')
+    if (block.isOverFragmented || block.isAbusivelyLarge) return this.failFlood('continuation')
     if ((frame.flags & Flag.endHeaders) === 0) return
     if (block.isTooLarge) {
       const detail = 'a head far beyond the limit'
       return this.fail({ kind: 'head-too-large', code: ErrorCode.enhanceYourCalm, detail })
     }
     this.block = undefined
-    this.fieldBlock(block.streamId, block.join(), block.endsStream)
+    this.onFieldBlock(block.streamId, block.join(), block.endsStream)
   }
 
   /** Every block is decoded, even on a closed stream, as it may update the HPACK table (§4.3). */
-  private fieldBlock(id: number, block: Uint8Array, isLast: boolean): void {
-    const { headBytesMax, fieldsMax } = this.streams.config
-    const decoded = this.decoder.decode(block, { listBytesMax: headBytesMax, fieldsMax })
-    if (decoded.kind === 'broken') return this.violated(ErrorCode.compression, decoded.reason)
+  private onFieldBlock(id: number, block: Uint8Array, isLast: boolean): void {
+    const { headBytesMax, headersMax } = this.streams.config
+    const decoded = this.decoder.decode(block, {
+      listBytesMax: headBytesMax,
+      fieldsMax: headersMax,
+    })
+    if (decoded.kind === 'broken') return this.failProtocol(ErrorCode.compression, decoded.reason)
     const list = decoded.kind === 'fields' ? decoded.fields : undefined
-    const listBytes = list === undefined ? 0 : textBytes(list)
+    const listBytes = list === undefined ? 0 : headerTextBytes(list)
     this.work += Math.floor(listBytes / HEAD_BYTES_PER_FRAME)
     const excessBytes = listBytes - EXPANSION_FREE_BYTES - EXPANSION_FACTOR * block.length
-    if (excessBytes > 0 && !this.count('expansion', excessBytes)) return
-    if (this.streams.stateOf(id) === 'idle') return this.peerOpened(id, list, isLast)
-    const stream = this.streamFor('headers', id)
+    if (excessBytes > 0 && !this.checkFloodLimit('expansion', excessBytes)) return
+    if (this.streams.getState(id) === 'idle') return this.onStreamOpened(id, list, isLast)
+    const stream = this.resolveStream('headers', id)
     if (stream === undefined) return
     if (list === undefined) {
       const detail = 'a head or trailers beyond the limit'
       return this.streamError(stream, { kind: 'head-too-large', code: ErrorCode.cancel, detail })
     }
-    this.streamError(stream, stream.peerFields(list, isLast))
-    if (!stream.hasHead) this.count('noop')
+    this.streamError(stream, stream.onHeaders(list, isLast))
+    if (!stream.hasHead) this.checkFloodLimit('noop')
   }
 
   /** §6.4 */
-  private reset({ streamId, payload }: Frame): void {
-    const stream = this.streamFor('reset', streamId)
-    if (stream !== undefined && this.count('reset')) stream.peerReset(readUint32(payload, 0))
+  private onReset({ streamId, payload }: Frame): void {
+    const stream = this.resolveStream('reset', streamId)
+    if (stream !== undefined && this.checkFloodLimit('reset'))
+      stream.onPeerReset(readUint32(payload, 0))
   }
 
   /** Handles SETTINGS (§6.5). The ACK provides the RTT, so window auto-tuning needs no PING. */
   private onSettings({ flags, payload }: Frame): void {
     const { streams } = this
-    if (!this.count('settings', 1 + Math.floor(payload.length / SETTING_BYTES / 16))) return
+    if (!this.checkFloodLimit('settings', 1 + Math.floor(payload.length / SETTING_BYTES / 16)))
+      return
     if ((flags & Flag.ack) !== 0) {
-      if (payload.length > 0) return this.violated(ErrorCode.frameSize, 'an ACK with settings')
+      if (payload.length > 0) return this.failProtocol(ErrorCode.frameSize, 'an ACK with settings')
       if (this.settingsSentMs !== undefined) streams.rttMs = streams.nowMs - this.settingsSentMs
       this.settingsSentMs = undefined
       return
     }
-    const settings = changedSettings(streams.peerSettings, payload, !streams.isServer)
-    if (settings instanceof Violation) return this.violated(settings.code, settings.rule)
-    if (!streams.configure(settings)) return this.violated(ErrorCode.flowControl, OVERFLOW)
-    if (!this.mayReply()) return
+    const settings = applySettings(streams.peerSettings, payload, !streams.isServer)
+    if (settings instanceof Violation) return this.failProtocol(settings.code, settings.rule)
+    if (!streams.configure(settings))
+      return this.failProtocol(ErrorCode.flowControl, WINDOW_OVERFLOW)
+    if (!this.checkReplyLimit()) return
     this.hasSettings = true
     streams.writer.settingsAck()
-    this.host.settled?.()
-    streams.line.run()
+    this.host.peerSettingsChanged?.()
+    streams.scheduler.run()
   }
 
   /** §6.7 */
-  private ping({ flags, payload }: Frame): void {
+  private onPing({ flags, payload }: Frame): void {
     const low = readUint32(payload, 4)
-    if ((flags & Flag.ack) !== 0) return this.pingAnswered(low)
-    if (!this.count('ping') || !this.mayReply()) return
+    if ((flags & Flag.ack) !== 0) return this.onPingAck(low)
+    if (!this.checkFloodLimit('ping') || !this.checkReplyLimit()) return
     this.streams.writer.ping(readUint32(payload, 0), low, true)
   }
 
@@ -390,89 +406,91 @@ export abstract class Connection<Host extends ConnectionHost> {
    * Handles GOAWAY (§6.8). Like SETTINGS it may iterate over all streams, so it shares that flood
    * limit.
    */
-  private peerLeaves({ payload }: Frame): void {
-    if (!this.count('settings')) return
+  private onGoAway({ payload }: Frame): void {
+    if (!this.checkFloodLimit('settings')) return
     const isFirst = this.peerGoAwayCode === undefined
     const code = readUint32(payload, 4)
     this.peerGoAwayCode = code
     this.isDraining = true
     if (isFirst) this.host.peerGoAway?.(code)
-    this.peerExcluded(readUint31(payload, 0), code)
+    this.onGoAwayLastId(readUint31(payload, 0), code)
     this.closeIfDrained()
   }
 
   /** §6.9 */
-  private windowUpdate({ streamId, payload }: Frame): void {
-    const { line, flood } = this.streams
-    if (!flood.spendUpdate() && !this.count('noop')) return
+  private onWindowUpdate({ streamId, payload }: Frame): void {
+    const { scheduler, flood } = this.streams
+    if (!flood.recordWindowUpdate() && !this.checkFloodLimit('noop')) return
     const creditBytes = readUint31(payload, 0)
     const code = creditBytes === 0 ? ErrorCode.protocol : ErrorCode.flowControl
-    const detail = creditBytes === 0 ? 'WINDOW_UPDATE without credit' : OVERFLOW
+    const detail = creditBytes === 0 ? 'WINDOW_UPDATE without credit' : WINDOW_OVERFLOW
     if (streamId === 0) {
-      line.windowBytes += creditBytes
-      if (creditBytes === 0 || line.windowBytes > UINT31_MAX) return this.violated(code, detail)
+      scheduler.windowBytes += creditBytes
+      if (creditBytes === 0 || scheduler.windowBytes > UINT31_MAX)
+        return this.failProtocol(code, detail)
     } else {
-      const stream = this.streamFor('windowUpdate', streamId)
+      const stream = this.resolveStream('windowUpdate', streamId)
       if (stream === undefined) return
       const isValid = creditBytes > 0 && stream.sender.grant(creditBytes)
       if (!isValid) this.streamError(stream, { kind: 'protocol', code, detail })
     }
-    line.run()
+    scheduler.run()
   }
 
   /**
    * Returns the stream that should process a frame. If the state table does not accept the frame,
    * applies the table's verdict (§5.1) and returns undefined.
    */
-  private streamFor(event: FrameEvent, id: number): Http2Stream | undefined {
+  private resolveStream(event: FrameEvent, id: number): Http2Stream | undefined {
     const stream = this.streams.get(id)
-    const state = stream?.state ?? this.streams.stateOf(id)
+    const state = stream?.state ?? this.streams.getState(id)
     const verdict = STATES[state][event]
     if (verdict === 'take') return stream
     if (verdict === 'ignore') {
       // WINDOW_UPDATE was already counted. A full window of DATA may be in flight after a reset.
-      if (event === 'headers' || event === 'reset') this.count('noop')
+      if (event === 'headers' || event === 'reset') this.checkFloodLimit('noop')
       return undefined
     }
     const code = verdict === 'fail' ? ErrorCode.protocol : ErrorCode.streamClosed
     const detail = `${event} on stream ${id}, which is ${state}`
-    if (verdict !== 'resetClosed') this.violated(code, detail)
+    if (verdict !== 'resetClosed') this.failProtocol(code, detail)
     else if (stream !== undefined) this.streamError(stream, { kind: 'protocol', code, detail })
-    else if (this.count('noop')) this.refuse(id, code)
+    else if (this.checkFloodLimit('noop')) this.refuse(id, code)
     return undefined
   }
 
   /**
    * Raises a stream error (§5.4.2). A reset that the peer provokes counts like one that it sends.
    */
-  private streamError(stream: Http2Stream, cause: Cause | undefined): void {
-    if (cause !== undefined && this.count('reset') && this.mayReply()) stream.abort(cause)
+  private streamError(stream: Http2Stream, cause: CloseCause | undefined): void {
+    if (cause !== undefined && this.checkFloodLimit('reset') && this.checkReplyLimit())
+      stream.abort(cause)
   }
 
-  private mayReply(): boolean {
-    if (this.streams.line.isCongested) this.unreadReplies += 1
-    if (this.unreadReplies > UNREAD_REPLIES_MAX) this.flooded('unread replies')
-    return !this.isOver
+  private checkReplyLimit(): boolean {
+    if (this.streams.scheduler.isCongested) this.unreadReplies += 1
+    if (this.unreadReplies > UNREAD_REPLIES_MAX) this.failFlood('unread replies')
+    return !this.hasClosed
   }
 
-  private peerError(): Cause | undefined {
+  private peerError(): CloseCause | undefined {
     const { peerGoAwayCode: code = ErrorCode.none } = this
     if (code === ErrorCode.none) return undefined
     return { kind: 'peer-go-away', code, detail: `the peer ended the connection (${code})` }
   }
 
-  private flooded(detail: string): void {
+  private failFlood(detail: string): void {
     this.fail({ kind: 'flood', code: ErrorCode.enhanceYourCalm, detail })
   }
 
-  private end(cause: Cause | undefined): void {
-    if (this.isOver) return
-    this.isOver = true
+  private end(cause: CloseCause | undefined): void {
+    if (this.hasClosed) return
+    this.hasClosed = true
     this.block = undefined
     // Stop writing first: a close handler may use another stream that is not yet closed.
     this.streams.writer.stop()
-    const ofStreams: Cause | undefined = cause && { ...cause, isOfConnection: true }
-    for (const stream of this.streams.members()) stream.close('aborted', ofStreams)
+    const streamCause: CloseCause | undefined = cause && { ...cause, isConnectionLevel: true }
+    for (const stream of this.streams.members()) stream.close('aborted', streamCause)
     this.streams.config.budget?.leave?.(this.streams)
     this.host.closed(cause)
   }

@@ -12,7 +12,7 @@ import { FLOOD_LIMITS } from './flood-guard.ts'
 const post = (id: number) => frames.head(id, requestFields('POST'))
 const get = (id: number) => frames.head(id, requestFields(), { end: true })
 const times = (length: number, frame: Buffer) => Buffer.alloc(length * frame.length, frame)
-const OK = { status: 200, fields: [] }
+const OK = { status: 200, headers: [] }
 const { noop, ping, refusal, settings, tinyData } = FLOOD_LIMITS
 
 /**
@@ -36,19 +36,22 @@ test.each<[string, string, number, Buffer | ((id: number) => Buffer[])]>([
   ['unknown frames', 'noop', noop, rawFrame(77, 0, 0)],
   ['answers to no PING', 'noop', noop, rawFrame(6, 1, 0, Buffer.alloc(8))],
   ['unearned credit', 'noop', noop, frames.windowUpdate(0, 1)],
-])('%s are allowed up to the per-second limit, and treated as a flood above it', (_, detail, limit, one) => {
-  const server = new ScriptedServer().send(post(1))
-  let id = 1
-  const burst = (length: number) =>
-    typeof one === 'function'
-      ? Buffer.concat(Array.from({ length }, () => one((id += 2))).flat())
-      : times(length, one)
-  for (const nowMs of [1_000, 2_000]) {
-    server.nowMs = nowMs
-    expect(server.send(burst(limit)).cause).toBeUndefined()
-  }
-  expect(server.send(burst(1)).cause).toEqual({ kind: 'flood', code: 11, detail })
-})
+])(
+  '%s are allowed up to the per-second limit, and treated as a flood above it',
+  (_, detail, limit, one) => {
+    const server = new ScriptedServer().send(post(1))
+    let id = 1
+    const burst = (length: number) =>
+      typeof one === 'function'
+        ? Buffer.concat(Array.from({ length }, () => one((id += 2))).flat())
+        : times(length, one)
+    for (const nowMs of [1_000, 2_000]) {
+      server.nowMs = nowMs
+      expect(server.send(burst(limit)).cause).toBeUndefined()
+    }
+    expect(server.send(burst(1)).cause).toEqual({ kind: 'flood', code: 11, detail })
+  },
+)
 
 test('opening far more streams than the limit is a flood', () => {
   const server = new ScriptedServer({ streamsMax: 1 })
@@ -99,7 +102,7 @@ test('unread PING replies are bounded, however slowly the peer sends PINGs', () 
 test('new requests are refused while 1 MiB of heads is queued on a congested transport', () => {
   const server = new ScriptedServer().send(get(1))
   server.connection.setCongested(true)
-  server.stream(1).respond({ status: 200, fields: ['a', '~'.repeat(2 ** 20)] }, true)
+  server.stream(1).respond({ status: 200, headers: ['a', '~'.repeat(2 ** 20)] }, true)
   expect(server.clear().send(get(3)).sent()).toEqual(['RST 3 7'])
   server.connection.setCongested(false)
   expect(server.send(get(5)).heard()).toEqual(['5 GET'])

@@ -24,7 +24,7 @@ export const FLOOD_LIMITS = {
 export type FloodKind = keyof typeof FLOOD_LIMITS | 'reset'
 
 /** The flood kinds that a client can trigger through a proxy or service; see `isShared`. */
-const OF_CLIENTS: ReadonlySet<FloodKind> = new Set([
+const CLIENT_TRIGGERED_KINDS: ReadonlySet<FloodKind> = new Set([
   'ping',
   'refusal',
   'tinyData',
@@ -34,14 +34,14 @@ const OF_CLIENTS: ReadonlySet<FloodKind> = new Set([
 
 /** Each DATA frame sent permits two WINDOW_UPDATEs: one for the stream, one for the connection. */
 const UPDATES_PER_FRAME = 2
-const EARNED_UPDATES_MAX = 100_000
+const EXPECTED_UPDATES_MAX = 100_000
 
 /** Rate-limits frames that are cheap to send, to detect floods. */
 export class FloodGuard {
   private readonly counters: Partial<Record<FloodKind, WindowCounter>> = {}
   private readonly resetsMax: number
   private readonly isShared: boolean
-  private earnedUpdates = 0
+  private expectedUpdates = 0
 
   constructor({ resetsMax, isShared }: Pick<ConnectionConfig, 'resetsMax' | 'isShared'>) {
     this.resetsMax = resetsMax
@@ -49,21 +49,21 @@ export class FloodGuard {
   }
 
   /** Records events. Returns false if they exceed the limit. */
-  admits(kind: FloodKind, nowMs: number, events: number): boolean {
-    if (this.isShared && OF_CLIENTS.has(kind)) return true
+  allow(kind: FloodKind, nowMs: number, events: number): boolean {
+    if (this.isShared && CLIENT_TRIGGERED_KINDS.has(kind)) return true
     const counter = (this.counters[kind] ??= new WindowCounter())
     return counter.add(nowMs, events) <= (kind === 'reset' ? this.resetsMax : FLOOD_LIMITS[kind])
   }
 
   /** Records that a DATA frame was sent, which the peer may answer with WINDOW_UPDATEs. */
-  earnUpdates(): void {
-    this.earnedUpdates = Math.min(EARNED_UPDATES_MAX, this.earnedUpdates + UPDATES_PER_FRAME)
+  recordDataSent(): void {
+    this.expectedUpdates = Math.min(EXPECTED_UPDATES_MAX, this.expectedUpdates + UPDATES_PER_FRAME)
   }
 
   /** Records a WINDOW_UPDATE. Returns false if no DATA frame accounts for it. */
-  spendUpdate(): boolean {
-    if (this.earnedUpdates === 0) return false
-    this.earnedUpdates -= 1
+  recordWindowUpdate(): boolean {
+    if (this.expectedUpdates === 0) return false
+    this.expectedUpdates -= 1
     return true
   }
 }

@@ -14,7 +14,7 @@ const fullFrames = (id: number, length: number) =>
 function responding(windowBytes: number, config: Partial<ConnectionConfig> = {}) {
   const server = new ScriptedServer(config)
   server.send(frames.settings([[4, windowBytes]]), post(1), post(3))
-  for (const stream of server.streams.values()) stream.respond({ status: 200, fields: [] }, false)
+  for (const stream of server.streams.values()) stream.respond({ status: 200, headers: [] }, false)
   return server.clear()
 }
 
@@ -67,7 +67,7 @@ test.each([
     server.stream(1).consumed(FULL.length)
   }
   expect(budget.grown).toBe(grown)
-  server.send(...fullFrames(1, 1)).connection.lost()
+  server.send(...fullFrames(1, 1)).connection.onTransportClosed()
   expect(budget).toMatchObject({ held: 0, grown: 0 })
 })
 
@@ -75,7 +75,7 @@ test("a stream over the buffer limit is reset, and a closed stream's data counts
   const budget = countingBudget()
   const server = new ScriptedServer({ heldBytesMax: 20 * KIB, budget })
   server.send(post(1), post(3), rawFrame(0, 1, 1, FULL))
-  server.stream(1).respond({ status: 200, fields: [] }, true)
+  server.stream(1).respond({ status: 200, headers: [] }, true)
   server.clear().send(...fullFrames(3, 1))
   expect([server.heard(), budget.held]).toEqual([['3 closed held-too-much 11'], 16 * KIB])
   server.stream(1).consumed(16 * KIB)

@@ -1,6 +1,6 @@
-import { isAllOfClass, isBlank, isToken, TARGET, TEXT, COLON } from '../http/characters.ts'
-import { fieldCount, fieldValues, type Fields, withoutBlanks } from '../http/fields.ts'
-import { CONNECTION_FIELDS } from '../http/hop-by-hop.ts'
+import { isAllInClass, isWhitespace, isToken, TARGET, TEXT, COLON } from '../http/characters.ts'
+import { headerCount, headerValues, type RawHeaders, trimWhitespace } from '../http/headers.ts'
+import { CONNECTION_HEADERS } from '../http/hop-by-hop.ts'
 
 /** A request head (RFC 9113 §8.3.1). A CONNECT without `protocol` has no scheme or path. */
 export interface RequestHead {
@@ -11,13 +11,13 @@ export interface RequestHead {
   /** The protocol of an extended CONNECT (RFC 8441 §4). */
   readonly protocol?: string | undefined
   /** The regular headers, in order. Duplicates are not merged, not even for `cookie`. */
-  readonly fields: Readonly<Fields>
+  readonly headers: Readonly<RawHeaders>
 }
 
 /** A final or 1xx response head (§8.3.2). */
 export interface ResponseHead {
   readonly status: number
-  readonly fields: Readonly<Fields>
+  readonly headers: Readonly<RawHeaders>
 }
 
 /** Describes why a message is malformed (§8.1.1). */
@@ -51,59 +51,62 @@ const STATUS = /^[1-9]\d\d$/
 /** Up to 15 digits always fit in a safe integer. */
 const LENGTH = /^\d{1,15}$/
 
-export function readRequest(list: Fields, takesExtendedConnect: boolean): RequestHead | Malformed {
-  const parts = partsOf(list, REQUEST_PSEUDO)
+export function parseRequest(
+  list: RawHeaders,
+  allowsExtendedConnect: boolean,
+): RequestHead | Malformed {
+  const parts = splitHeaderList(list, REQUEST_PSEUDO)
   if (parts instanceof Malformed) return parts
   const [method = '', scheme, authority, path, protocol] = parts.pseudo
-  const head = { method, scheme, authority, path, protocol, fields: parts.fields }
+  const head = { method, scheme, authority, path, protocol, headers: parts.headers }
   if (!isToken(method)) return new Malformed('invalid :method')
-  if (protocol !== undefined && !(takesExtendedConnect && method === 'CONNECT')) {
+  if (protocol !== undefined && !(allowsExtendedConnect && method === 'CONNECT')) {
     return new Malformed('unexpected :protocol')
   }
-  const rule = targetError(head) ?? authorityError(head)
+  const rule = validateTarget(head) ?? validateAuthority(head)
   return rule === undefined ? head : new Malformed(rule)
 }
 
-export function readResponse(list: Fields): ResponseHead | Malformed {
-  const parts = partsOf(list, RESPONSE_PSEUDO)
+export function parseResponse(list: RawHeaders): ResponseHead | Malformed {
+  const parts = splitHeaderList(list, RESPONSE_PSEUDO)
   if (parts instanceof Malformed) return parts
   const [status = ''] = parts.pseudo
   // HTTP/2 has no upgrades (§8.6).
   if (!STATUS.test(status) || status === '101') return new Malformed('invalid :status')
-  return { status: Number(status), fields: parts.fields }
+  return { status: Number(status), headers: parts.headers }
 }
 
-export function readTrailers(list: Fields): Fields | Malformed {
-  const parts = partsOf(list, [])
-  return parts instanceof Malformed ? parts : parts.fields
+export function parseTrailerList(list: RawHeaders): RawHeaders | Malformed {
+  const parts = splitHeaderList(list, [])
+  return parts instanceof Malformed ? parts : parts.headers
 }
 
 /** Parses the Content-Length header. Returns undefined if there is none. */
-export function contentLength(fields: Readonly<Fields>): number | undefined | Malformed {
-  const [value, other] = fieldValues(fields, 'content-length')
+export function parseContentLength(headers: Readonly<RawHeaders>): number | undefined | Malformed {
+  const [value, duplicate] = headerValues(headers, 'content-length')
   if (value === undefined) return undefined
-  const isValid = other === undefined && LENGTH.test(value)
+  const isValid = duplicate === undefined && LENGTH.test(value)
   return isValid ? Number(value) : new Malformed('invalid content-length')
 }
 
 /** Builds the header list for an outgoing request, starting with the pseudo-headers. */
-export function requestList(head: RequestHead): Fields {
+export function toRequestHeaderList(head: RequestHead): RawHeaders {
   const list = [':method', head.method]
   if (head.scheme !== undefined) list.push(':scheme', head.scheme)
   if (head.authority !== undefined) list.push(':authority', head.authority)
   if (head.path !== undefined) list.push(':path', head.path)
   if (head.protocol !== undefined) list.push(':protocol', head.protocol)
-  return withFields(list, head.fields)
+  return appendHeaders(list, head.headers)
 }
 
 /**
  * Appends headers to `list` in HTTP/2 form: lowercased, without connection-specific ones (§8.2).
  */
-export function withFields(list: Fields, fields: Readonly<Fields>): Fields {
-  for (let i = 0; i < fields.length; i += 2) {
-    const name = (fields[i] as string).toLowerCase()
-    const value = fields[i + 1] as string
-    if (!isOfConnection(name, value)) list.push(name, value)
+export function appendHeaders(list: RawHeaders, headers: Readonly<RawHeaders>): RawHeaders {
+  for (let i = 0; i < headers.length; i += 2) {
+    const name = (headers[i] as string).toLowerCase()
+    const value = headers[i + 1] as string
+    if (!isConnectionSpecific(name, value)) list.push(name, value)
   }
   return list
 }
@@ -116,43 +119,44 @@ export function withFields(list: Fields, fields: Readonly<Fields>): Fields {
  * treat it as part of the value (RFC 9110 §5.5), so it is trimmed here to give the message the same
  * meaning in both protocols.
  */
-function partsOf(
-  list: Fields,
+function splitHeaderList(
+  list: RawHeaders,
   names: readonly string[],
-): { pseudo: (string | undefined)[]; fields: Fields } | Malformed {
+): { pseudo: (string | undefined)[]; headers: RawHeaders } | Malformed {
   const pseudo: (string | undefined)[] = names.map(() => undefined)
-  const fields: Fields = []
+  const headers: RawHeaders = []
   for (let i = 0; i < list.length; i += 2) {
     const name = list[i] as string
     const value = list[i + 1] as string
-    if (!isAllOfClass(value, TEXT)) return new Malformed('invalid field value', name)
+    if (!isAllInClass(value, TEXT)) return new Malformed('invalid field value', name)
     if (name.charCodeAt(0) === COLON) {
       const index = names.indexOf(name)
       if (index === -1) return new Malformed('unknown pseudo-field', name)
-      if (fields.length > 0) return new Malformed(`${name} behind a regular field`)
+      if (headers.length > 0) return new Malformed(`${name} behind a regular field`)
       if (pseudo[index] !== undefined) return new Malformed(`more than one ${name}`)
-      if (hasOuterBlank(value)) return new Malformed('invalid field value', name)
+      if (hasOuterWhitespace(value)) return new Malformed('invalid field value', name)
       pseudo[index] = value
     } else {
       if (!isToken(name) || UPPER_CASE.test(name)) return new Malformed('invalid field name', name)
-      const trimmed = hasOuterBlank(value) ? withoutBlanks(value) : value
-      if (isOfConnection(name, trimmed)) return new Malformed(`${name} is not allowed in HTTP/2`)
-      fields.push(name, trimmed)
+      const trimmed = hasOuterWhitespace(value) ? trimWhitespace(value) : value
+      if (isConnectionSpecific(name, trimmed))
+        return new Malformed(`${name} is not allowed in HTTP/2`)
+      headers.push(name, trimmed)
     }
   }
-  return { pseudo, fields }
+  return { pseudo, headers }
 }
 
 /** §8.3.1, §8.5 */
-function targetError(head: RequestHead): string | undefined {
+function validateTarget(head: RequestHead): string | undefined {
   const { method, scheme, path, protocol } = head
   if (method === 'CONNECT' && protocol === undefined) {
-    const isPlain = scheme === undefined && path === undefined && head.authority !== undefined
-    return isPlain ? undefined : 'CONNECT takes :authority only'
+    const isValid = scheme === undefined && path === undefined && head.authority !== undefined
+    return isValid ? undefined : 'CONNECT takes :authority only'
   }
   if (protocol !== undefined && !isToken(protocol)) return 'invalid :protocol'
   if (scheme === undefined || !SCHEME.test(scheme)) return 'invalid :scheme'
-  if (path === undefined || !isAllOfClass(path, TARGET)) return 'invalid :path'
+  if (path === undefined || !isAllInClass(path, TARGET)) return 'invalid :path'
   const isOriginForm = path.startsWith('/') || (path === '*' && method === 'OPTIONS')
   return isOriginForm || !WEB_SCHEME.test(scheme) ? undefined : 'invalid :path'
 }
@@ -161,17 +165,20 @@ function targetError(head: RequestHead): string | undefined {
  * Checks only the syntax. The owner verifies that `:authority` is a valid host and matches `host`,
  * because it can respond with a 400.
  */
-function authorityError({ authority, fields }: RequestHead): string | undefined {
-  if (fieldCount(fields, 'host') > 1) return 'more than one host'
+function validateAuthority({ authority, headers }: RequestHead): string | undefined {
+  if (headerCount(headers, 'host') > 1) return 'more than one host'
   if (authority === undefined) return undefined
-  return authority !== '' && isAllOfClass(authority, TARGET) ? undefined : 'invalid :authority'
+  return authority !== '' && isAllInClass(authority, TARGET) ? undefined : 'invalid :authority'
 }
 
-function hasOuterBlank(text: string): boolean {
-  return text !== '' && (isBlank(text.charCodeAt(0)) || isBlank(text.charCodeAt(text.length - 1)))
+function hasOuterWhitespace(text: string): boolean {
+  return (
+    text !== '' &&
+    (isWhitespace(text.charCodeAt(0)) || isWhitespace(text.charCodeAt(text.length - 1)))
+  )
 }
 
 /** §8.2.2 */
-function isOfConnection(name: string, value: string): boolean {
-  return name === 'te' ? value.toLowerCase() !== 'trailers' : CONNECTION_FIELDS.has(name)
+function isConnectionSpecific(name: string, value: string): boolean {
+  return name === 'te' ? value.toLowerCase() !== 'trailers' : CONNECTION_HEADERS.has(name)
 }

@@ -6,7 +6,7 @@ import { buffer } from 'node:stream/consumers'
 import { setImmediate } from 'node:timers'
 import { expect, onTestFinished, test } from 'vitest'
 import { testRandom } from '../../test/support/seed.ts'
-import type { Cause } from './cause.ts'
+import type { CloseCause } from './close-cause.ts'
 import { ClientConnection } from './client-connection.ts'
 import { DEFAULT_CONNECTION_CONFIG } from './config.ts'
 import type { Connection, ConnectionHost } from './connection.ts'
@@ -19,7 +19,7 @@ import type { Stream } from './stream/stream.ts'
  * Tests our HTTP/2 core against node:http2, over an in-memory connection that splits data randomly.
  */
 
-const CONFIG = { ...DEFAULT_CONNECTION_CONFIG, takesExtendedConnect: true }
+const CONFIG = { ...DEFAULT_CONNECTION_CONFIG, allowsExtendedConnect: true }
 const below = (limit: number) => Math.floor(testRandom() * limit)
 /** Bodies of up to twice the largest window, plus one that is guaranteed to exceed it. */
 const bodies = () =>
@@ -42,15 +42,15 @@ function link<End extends Connection<ConnectionHost>>(create: (host: ConnectionH
       done()
     },
   })
-  let closed!: (cause: Cause | undefined) => void
-  const ended = new Promise<Cause | undefined>((resolve) => (closed = resolve))
+  let closed!: (cause: CloseCause | undefined) => void
+  const ended = new Promise<CloseCause | undefined>((resolve) => (closed = resolve))
   const core = create({ write: (bytes) => void setImmediate(() => socket.push(bytes)), closed })
   return { socket, core, ended }
 }
 
 function nodeClient(request: ServerHost['request']) {
   const linked = link((host) => {
-    const headTooLarge = (stream: Stream) => stream.respond({ status: 431, fields: [] }, true)
+    const headTooLarge = (stream: Stream) => stream.respond({ status: 431, headers: [] }, true)
     const malformed = (_stream, { text }) => expect.fail(text)
     return new ServerConnection(CONFIG, { ...host, request, headTooLarge, malformed }, 0)
   })
@@ -60,7 +60,7 @@ function nodeClient(request: ServerHost['request']) {
 }
 
 /** Echoes the body at the reader's pace, followed by the trailers. */
-const echo: ServerHost['request'] = (stream, { fields }, hasBody) => {
+const echo: ServerHost['request'] = (stream, { headers }, hasBody) => {
   let owedBytes = 0
   const drain = () => {
     const byteCount = owedBytes
@@ -76,7 +76,7 @@ const echo: ServerHost['request'] = (stream, { fields }, hasBody) => {
     end: (trailers) => stream.end(trailers),
     closed: () => {},
   })
-  stream.respond({ status: 200, fields }, !hasBody)
+  stream.respond({ status: 200, headers }, !hasBody)
 }
 
 test('a node:http2 client gets its bodies, large heads and trailers echoed back', async () => {
@@ -130,11 +130,11 @@ function nodeServer(serve: (stream: ServerHttp2Stream) => void) {
   session.on('stream', (stream) => serve(stream.on('error', () => {})))
   onTestFinished(() => session.destroy())
   const post = async (body: Buffer) =>
-    new Promise<{ events: unknown[]; body: Buffer; cause: Cause | undefined }>((resolve) => {
+    new Promise<{ events: unknown[]; body: Buffer; cause: CloseCause | undefined }>((resolve) => {
       const events: unknown[] = []
       const pieces: Uint8Array[] = []
       const head = { method: 'POST', scheme: 'http', authority: 'a', path: '/' }
-      const stream = linked.core.open({ ...head, fields: ['Long', LONG] }, true, {
+      const stream = linked.core.open({ ...head, headers: ['Long', LONG] }, true, {
         head: ({ status }) => void events.push(status),
         data: (bytes) => {
           pieces.push(bytes)

@@ -9,7 +9,7 @@ const get = (id: number, ...fields: Http2Field[]) =>
   frames.head(id, requestFields('GET', ...fields), { end: true })
 const post = (id: number, ...fields: Http2Field[]) =>
   frames.head(id, requestFields('POST', ...fields))
-const OK = { status: 200, fields: [] }
+const OK = { status: 200, headers: [] }
 const LAST = { end: true }
 
 test('requests and responses preserve duplicate headers, and allow trailers after a Content-Length body', () => {
@@ -19,8 +19,8 @@ test('requests and responses preserve duplicate headers, and allow trailers afte
     frames.head(1, [['sum', '7']], LAST),
   )
   const stream = server.stream(1)
-  stream.respond({ status: 103, fields: [] }, false)
-  stream.respond({ status: 200, fields: ['B', '1', 'Connection', 'close', 'b', '2'] }, false)
+  stream.respond({ status: 103, headers: [] }, false)
+  stream.respond({ status: 200, headers: ['B', '1', 'Connection', 'close', 'b', '2'] }, false)
   stream.write(Buffer.from('abc'))
   stream.end(['grpc-status', '0'])
   expect(server.heard()).toEqual([
@@ -97,10 +97,13 @@ test.each([
   ['too much DATA', frames.data(1, 'abc')],
   ['too little DATA', frames.data(1, 'a', LAST)],
   ['early trailers', frames.head(1, [['a', 'b']], LAST)],
-])('a body that does not match its Content-Length is never reported as complete: %s', (_, frame) => {
-  const server = new ScriptedServer().send(post(1, ['content-length', '2'])).clear()
-  expect(server.send(frame).heard()).toEqual(['1 closed malformed 1'])
-})
+])(
+  'a body that does not match its Content-Length is never reported as complete: %s',
+  (_, frame) => {
+    const server = new ScriptedServer().send(post(1, ['content-length', '2'])).clear()
+    expect(server.send(frame).heard()).toEqual(['1 closed malformed 1'])
+  },
+)
 
 test.each([frames.head(1, [['a', 'b']]), frames.head(1, [[':path', '/']], LAST)])(
   'malformed trailers reset their stream (%#)',
@@ -110,7 +113,7 @@ test.each([frames.head(1, [['a', 'b']]), frames.head(1, [[':path', '/']], LAST)]
 )
 
 test('plain and extended CONNECT are accepted, and :protocol is rejected on other methods', () => {
-  const server = new ScriptedServer({ takesExtendedConnect: true }).send(
+  const server = new ScriptedServer({ allowsExtendedConnect: true }).send(
     frames.head(1, requestFields('CONNECT', [':protocol', 'websocket'])),
     frames.head(3, [requestFields('CONNECT')[0] as Http2Field, [':authority', 'a:1']]),
     get(5, [':protocol', 'websocket']),
@@ -121,7 +124,7 @@ test('plain and extended CONNECT are accepted, and :protocol is rejected on othe
 })
 
 test('an oversized head gets a 431, even on the first request, and a page load of them is not a flood', () => {
-  const server = new ScriptedServer({ headBytesMax: 1_000, fieldsMax: 4 })
+  const server = new ScriptedServer({ headBytesMax: 1_000, headersMax: 4 })
   const cookie: Http2Field = ['cookie', 'c'.repeat(1_000)]
   server.send(get(1, cookie), post(3, ['a', ''], ['b', '']), frames.data(3, 'late'))
   expect(server.sent()).toEqual([
@@ -220,18 +223,21 @@ test('a finished stream sends its whole response, and then stops the upload', ()
   expect(server.heard()).toEqual(['1 closed in order'])
 })
 
-test.each(['answer', 'grace'])('graceful shutdown accepts requests that race with GOAWAY, until the PING answer or grace ' +
-  'timeout (%s)', (step) => {
-  const server = new ScriptedServer()
-  server.connection.goAway(0)
-  server.connection.tick(4_999)
-  expect(server.send(get(1)).sent()).toEqual(['GOAWAY 2147483647 0', 'PING 0000000000627965'])
-  if (step === 'grace') server.connection.tick(5_000)
-  else server.send(rawFrame(6, 1, 0, Buffer.from('0000000000627965', 'hex')))
-  server.send(get(3)).stream(1).respond(OK, true)
-  expect(server.sent()).toEqual(['GOAWAY 1 0', 'RST 3 7', 'HEADERS 1 :status 200 END'])
-  expect(server.heard()).toEqual(['1 GET', '1 closed in order', 'closed in order'])
-})
+test.each(['answer', 'grace'])(
+  'graceful shutdown accepts requests that race with GOAWAY, until the PING answer or grace ' +
+    'timeout (%s)',
+  (step) => {
+    const server = new ScriptedServer()
+    server.connection.goAway(0)
+    server.connection.tick(4_999)
+    expect(server.send(get(1)).sent()).toEqual(['GOAWAY 2147483647 0', 'PING 0000000000627965'])
+    if (step === 'grace') server.connection.tick(5_000)
+    else server.send(rawFrame(6, 1, 0, Buffer.from('0000000000627965', 'hex')))
+    server.send(get(3)).stream(1).respond(OK, true)
+    expect(server.sent()).toEqual(['GOAWAY 1 0', 'RST 3 7', 'HEADERS 1 :status 200 END'])
+    expect(server.heard()).toEqual(['1 GET', '1 closed in order', 'closed in order'])
+  },
+)
 
 test('a client that reads nothing is not timed out unless a write stall timeout is configured', () => {
   const server = new ScriptedServer().send(frames.settings([[4, 0]]), get(1))

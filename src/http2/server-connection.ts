@@ -1,10 +1,10 @@
-import type { Fields } from '../http/fields.ts'
+import type { RawHeaders } from '../http/headers.ts'
 import { assert } from '../std/assert.ts'
 import type { ConnectionConfig } from './config.ts'
 import { Connection, type ConnectionHost } from './connection.ts'
 import { ErrorCode, UINT31_MAX } from './frame/frame.ts'
 import { Setting } from './frame/settings.ts'
-import { contentLength, Malformed, readRequest, type RequestHead } from './message.ts'
+import { parseContentLength, Malformed, parseRequest, type RequestHead } from './message.ts'
 import type { Http2Stream } from './stream/http2-stream.ts'
 import type { Stream } from './stream/stream.ts'
 
@@ -24,32 +24,32 @@ export interface ServerHost extends ConnectionHost {
    * after this call (RFC 9113 §8.1.1). Go clients that get only a reset retry the request
    * repeatedly.
    */
-  malformed(stream: Stream, mistake: Malformed, list: Readonly<Fields>): void
+  malformed(stream: Stream, error: Malformed, list: Readonly<RawHeaders>): void
 }
 
 /** New requests are refused while this many bytes of control frames are queued by backpressure. */
 const UNREAD_CONTROL_BYTES_MAX = 1024 * 1024
 
 /** The payload of the PING between the two GOAWAY frames. */
-const LEAVING_PING = 0x62_79_65
+const SHUTDOWN_PING = 0x62_79_65
 
 const MISSING_BODY = new Malformed('less DATA than content-length')
 
-type Leaving =
+type ShutdownState =
   | { readonly step: 'running' }
   /** The first GOAWAY was sent. Requests already in flight are still accepted. */
-  | { readonly step: 'announced'; readonly untilMs: number }
+  | { readonly step: 'announced'; readonly deadlineMs: number }
   | { readonly step: 'final' }
 
 /** The server side of an HTTP/2 connection. Sends SETTINGS on construction. */
 export class ServerConnection extends Connection<ServerHost> {
-  private leaving: Leaving = { step: 'running' }
+  private shutdown: ShutdownState = { step: 'running' }
 
   constructor(config: ConnectionConfig, host: ServerHost, nowMs: number) {
     super(config, host, true)
     const settings: [number, number][] = [[Setting.maxConcurrentStreams, config.streamsMax]]
-    if (config.takesExtendedConnect) settings.push([Setting.enableConnectProtocol, 1])
-    this.begin(settings, nowMs)
+    if (config.allowsExtendedConnect) settings.push([Setting.enableConnectProtocol, 1])
+    this.sendInitialFrames(settings, nowMs)
   }
 
   /**
@@ -58,15 +58,15 @@ export class ServerConnection extends Connection<ServerHost> {
    * connection closes once all accepted streams have ended.
    */
   goAway(nowMs: number): void {
-    if (this.leaving.step !== 'running') return
+    if (this.shutdown.step !== 'running') return
     const { config, writer } = this.streams
-    this.leaving = { step: 'announced', untilMs: nowMs + config.goAwayGraceMs }
+    this.shutdown = { step: 'announced', deadlineMs: nowMs + config.goAwayGraceMs }
     writer.goAway(UINT31_MAX, ErrorCode.none)
-    writer.ping(0, LEAVING_PING, false)
+    writer.ping(0, SHUTDOWN_PING, false)
   }
 
   /** Sends the final GOAWAY now. Later requests are refused, and clients may retry them. */
-  stopTaking(): void {
+  stopAccepting(): void {
     this.sendLastGoAway()
     this.isDraining = true
     this.closeIfDrained()
@@ -74,66 +74,72 @@ export class ServerConnection extends Connection<ServerHost> {
 
   override tick(nowMs: number): void {
     super.tick(nowMs)
-    if (this.leaving.step === 'announced' && nowMs >= this.leaving.untilMs) this.stopTaking()
+    if (this.shutdown.step === 'announced' && nowMs >= this.shutdown.deadlineMs)
+      this.stopAccepting()
   }
 
-  protected override pingAnswered(value: number): void {
-    if (this.leaving.step === 'announced' && value === LEAVING_PING) this.stopTaking()
-    else super.pingAnswered(value)
+  protected override onPingAck(value: number): void {
+    if (this.shutdown.step === 'announced' && value === SHUTDOWN_PING) this.stopAccepting()
+    else super.onPingAck(value)
   }
 
   protected override sendLastGoAway(): void {
-    if (this.leaving.step === 'final') return
-    this.leaving = { step: 'final' }
+    if (this.shutdown.step === 'final') return
+    this.shutdown = { step: 'final' }
     super.sendLastGoAway()
   }
 
   /** Nothing to do, because a server never opens streams. */
-  protected peerExcluded(): void {}
+  protected onGoAwayLastId(): void {}
 
-  protected peerOpened(id: number, list: Fields | undefined, isLast: boolean): void {
+  protected onStreamOpened(id: number, list: RawHeaders | undefined, isLast: boolean): void {
     const { config, size } = this.streams
-    if (id % 2 === 0) return this.violated(ErrorCode.protocol, `HEADERS on the even stream ${id}`)
+    if (id % 2 === 0)
+      return this.failProtocol(ErrorCode.protocol, `HEADERS on the even stream ${id}`)
     const isFull = size >= config.streamsMax || this.unreadControlBytes > UNREAD_CONTROL_BYTES_MAX
-    if (isFull || this.leaving.step === 'final') {
-      if (this.count('refusal')) this.refuse(id, ErrorCode.refusedStream)
+    if (isFull || this.shutdown.step === 'final') {
+      if (this.checkFloodLimit('refusal')) this.refuse(id, ErrorCode.refusedStream)
     } else if (list !== undefined) {
-      this.request(id, list, isLast)
-    } else if (this.count('refusal')) {
-      const stream = this.take(id, '', undefined)
+      this.onRequest(id, list, isLast)
+    } else if (this.checkFloodLimit('refusal')) {
+      const stream = this.acceptStream(id, '', undefined)
       stream.finish()
-      if (isLast) stream.peerEnd([])
+      if (isLast) stream.onPeerEnd([])
       this.host.headTooLarge(stream)
     }
   }
 
-  private request(id: number, list: Fields, isLast: boolean): void {
-    const head = readRequest(list, this.streams.config.takesExtendedConnect)
-    if (head instanceof Malformed) return this.malformed(id, head, list, isLast)
-    const length = contentLength(head.fields)
-    if (length instanceof Malformed) return this.malformed(id, length, list, isLast)
-    if (isLast && (length ?? 0) > 0) return this.malformed(id, MISSING_BODY, list, isLast)
+  private onRequest(id: number, list: RawHeaders, isLast: boolean): void {
+    const head = parseRequest(list, this.streams.config.allowsExtendedConnect)
+    if (head instanceof Malformed) return this.rejectMalformed(id, head, list, isLast)
+    const length = parseContentLength(head.headers)
+    if (length instanceof Malformed) return this.rejectMalformed(id, length, list, isLast)
+    if (isLast && (length ?? 0) > 0) return this.rejectMalformed(id, MISSING_BODY, list, isLast)
     // DATA on a CONNECT stream is not content, so Content-Length does not apply (§8.5).
-    const stream = this.take(id, head.method, head.method === 'CONNECT' ? undefined : length)
+    const stream = this.acceptStream(
+      id,
+      head.method,
+      head.method === 'CONNECT' ? undefined : length,
+    )
     // Update the state first, so that a synchronous response does not reset a complete request.
-    if (isLast) stream.peerEnd([])
+    if (isLast) stream.onPeerEnd([])
     this.host.request(stream, head, !isLast)
-    assert(stream.isAttended, 'the host must attach a handler to the stream, or finish or reset it')
+    assert(stream.isHandled, 'the host must attach a handler to the stream, or finish or reset it')
   }
 
-  private take(id: number, method: string, expectedBytes: number | undefined): Http2Stream {
-    this.lastTakenId = id
+  private acceptStream(id: number, method: string, expectedBytes: number | undefined): Http2Stream {
+    this.lastAcceptedId = id
     return this.streams.add(id, method, expectedBytes)
   }
 
   /** A malformed request is never routed, so it counts against the `refusal` flood limit. */
-  private malformed(id: number, mistake: Malformed, list: Fields, isLast: boolean): void {
-    if (!this.count('refusal')) return
-    const stream = this.take(id, '', undefined)
-    this.host.malformed(stream, mistake, list)
+  private rejectMalformed(id: number, error: Malformed, list: RawHeaders, isLast: boolean): void {
+    if (!this.checkFloodLimit('refusal')) return
+    const stream = this.acceptStream(id, '', undefined)
+    this.host.malformed(stream, error, list)
     // curl discards the response if its upload fails with an error, so stop it with NO_ERROR
     // (§8.1).
-    if (isLast) stream.abort({ kind: 'malformed', code: ErrorCode.protocol, detail: mistake.rule })
+    if (isLast) stream.abort({ kind: 'malformed', code: ErrorCode.protocol, detail: error.rule })
     else stream.finish()
   }
 }

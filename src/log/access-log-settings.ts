@@ -3,14 +3,16 @@ import { list, section } from '../config/schema/section.ts'
 import { choice } from '../config/schema/text-fields.ts'
 import { LOG_LEVELS } from './logger.ts'
 
-const headerFilter = (which: string) =>
+const headerFilter = (direction: string) =>
   section(
     {
       allowList: list({
         ifEmpty: 'harmless',
-        help: `Log these ${which} headers; * logs all. If neither list is set, none are logged.`,
+        help:
+          `Log these ${direction} headers; * logs all. If ` +
+          'neither list is set, none are logged.',
       }),
-      blockList: list({ ifEmpty: 'harmless', help: `Log all ${which} headers except these.` }),
+      blockList: list({ ifEmpty: 'harmless', help: `Log all ${direction} headers except these.` }),
     },
     {
       *check({ allowList, blockList }) {

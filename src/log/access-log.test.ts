@@ -22,7 +22,7 @@ const RECORD: AccessRecord = {
   host: 'my-endpoint.example.com',
   target: '/path?token=secret',
   requestFields: ['accept', 'text/html', 'Cookie', 'a=1', 'ACCEPT', 'text/plain'],
-  responseFields: ['content-type', 'text/plain'],
+  responseHeaders: ['content-type', 'text/plain'],
   status: 200,
   durationMs: 1.2345,
   requestBytes: 120,
@@ -155,8 +155,8 @@ test('credentials in any header and query strings in URLs are not logged', () =>
     ['Referer', 'https://a.example/path?token=t0ken'],
   ]
   const requestFields = fields.flat()
-  const responseFields = ['Location', '/callback?code=s3cret', 'Keep', 'a?b']
-  const { request } = logged({ requestFields, responseFields })
+  const responseHeaders = ['Location', '/callback?code=s3cret', 'Keep', 'a?b']
+  const { request } = logged({ requestFields, responseHeaders })
   expect(JSON.stringify(request)).not.toMatch(/k3y|t0ken|s3cret/)
   expect(request).toMatchObject({
     request_headers: { 'Sec-Websocket-Key': ['public'], Referer: ['https://a.example/path'] },

@@ -1,9 +1,9 @@
-import { type Fields, fieldValue } from '../http/fields.ts'
+import { type RawHeaders, headerValue } from '../http/headers.ts'
 import { formatElapsed } from '../std/duration.ts'
 import { FieldSelection, type HeaderFilter, withoutQuery } from './field-selection.ts'
 import { JsonBytes } from './json-bytes.ts'
 import type { Logger, LogLevel } from './logger.ts'
-import { plainText } from './text-line.ts'
+import { quoteIfNeeded } from './text-line.ts'
 import { escapeControls } from '../std/terminal-text.ts'
 
 /** The logged details of a finished request. Optional properties are only logged if set. */
@@ -35,8 +35,8 @@ export interface AccessRecord {
   /** Whether the client supplied the request id. Only logged if true. */
   readonly isClientsId?: boolean | undefined
   readonly traceId?: string | undefined
-  readonly requestFields: Readonly<Fields>
-  readonly responseFields: Readonly<Fields>
+  readonly requestFields: Readonly<RawHeaders>
+  readonly responseHeaders: Readonly<RawHeaders>
 }
 
 export interface AccessLogOptions {
@@ -53,7 +53,7 @@ export interface AccessLogOptions {
 }
 
 /** The length that strings are truncated to in an oversized line. */
-const CUT_CHARACTERS = 64
+const TRUNCATED_LENGTH = 64
 
 /** The length that caller names and MCP call names are truncated to. */
 const NAME_CHARACTERS_MAX = 256
@@ -92,7 +92,7 @@ export class AccessLog {
   private disabled: boolean
   private lineBytesMax: number
   private requestFields: FieldSelection
-  private responseFields: FieldSelection
+  private responseHeaders: FieldSelection
   private readonly json = new JsonBytes()
 
   constructor(logger: Logger, options: AccessLogOptions) {
@@ -101,7 +101,7 @@ export class AccessLog {
     this.disabled = options.disable
     this.lineBytesMax = options.maxLineBytes
     this.requestFields = new FieldSelection(options.requestHeaders)
-    this.responseFields = new FieldSelection(options.responseHeaders)
+    this.responseHeaders = new FieldSelection(options.responseHeaders)
   }
 
   /** Changes the options for requests that finish from now on. */
@@ -110,12 +110,12 @@ export class AccessLog {
     this.disabled = options.disable
     this.lineBytesMax = options.maxLineBytes
     this.requestFields = new FieldSelection(options.requestHeaders)
-    this.responseFields = new FieldSelection(options.responseHeaders)
+    this.responseHeaders = new FieldSelection(options.responseHeaders)
   }
 
   /** Whether a request with this status would be logged. Check this before building a record. */
   isEnabled(status: number): boolean {
-    return !this.disabled && this.logger.isEnabled(this.levelOf(status))
+    return !this.disabled && this.logger.isEnabled(this.getLevel(status))
   }
 
   /**
@@ -127,28 +127,32 @@ export class AccessLog {
     if (this.logger.isText) return this.writeText(record)
     this.encode(record)
     if (json.byteLength > this.lineBytesMax) {
-      this.encode(withoutFields(record))
+      this.encode(truncateRecord(record))
       json.raw(KEYS.cut)
     }
-    this.logger.writeEncoded(this.levelOf(record.status), 'request', json.bytes)
+    this.logger.writeEncoded(this.getLevel(record.status), 'request', json.bytes)
   }
 
   /** Writes the human-readable format: method, host, path and outcome, without headers. */
   private writeText(record: AccessRecord): void {
     const { endpointId, clientAddress, method, host, target, status, attempts = 1 } = record
     const { reason, durationMs } = record
-    const place =
-      endpointId === undefined ? `host=${plainText(host)}` : `endpoint=${plainText(endpointId)}`
-    const path = plainText(withoutQuery(target).slice(0, this.lineBytesMax))
-    const client = clientAddress === undefined ? '' : ` client=${plainText(clientAddress)}`
-    const tries = attempts < 2 ? '' : ` attempts=${attempts}`
-    const why = reason === undefined ? '' : ` reason=${escapeControls(JSON.stringify(reason))}`
+    const destination =
+      endpointId === undefined
+        ? `host=${quoteIfNeeded(host)}`
+        : `endpoint=${quoteIfNeeded(endpointId)}`
+    const path = quoteIfNeeded(withoutQuery(target).slice(0, this.lineBytesMax))
+    const client = clientAddress === undefined ? '' : ` client=${quoteIfNeeded(clientAddress)}`
+    const attemptsText = attempts < 2 ? '' : ` attempts=${attempts}`
+    const reasonText =
+      reason === undefined ? '' : ` reason=${escapeControls(JSON.stringify(reason))}`
     this.json.clear()
     this.json.text(
-      `${place} method=${plainText(method)} path=${path} status=${status} ` +
-        `duration=${formatElapsed(durationMs)}${client}${callText(record)}${tries}${why}`,
+      `${destination} method=${quoteIfNeeded(method)} path=${path} status=${status} ` +
+        `duration=${formatElapsed(durationMs)}${client}${formatCallFields(record)}` +
+        `${attemptsText}${reasonText}`,
     )
-    this.logger.writeEncoded(this.levelOf(status), 'request', this.json.bytes)
+    this.logger.writeEncoded(this.getLevel(status), 'request', this.json.bytes)
   }
 
   private encode(record: AccessRecord): void {
@@ -171,7 +175,7 @@ export class AccessLog {
     this.text(KEYS.requestId, record.requestId)
     if (record.isClientsId === true) json.raw(KEYS.clientsId)
     this.text(KEYS.traceId, record.traceId)
-    this.encodeFields(record)
+    this.encodeHeaders(record)
     json.raw(KEYS.end)
   }
 
@@ -189,22 +193,22 @@ export class AccessLog {
   }
 
   private encodeCall(record: AccessRecord): void {
-    this.text(KEYS.caller, nameOf(record.caller))
-    const mcpMethod = fieldValue(record.requestFields, 'mcp-method')
+    this.text(KEYS.caller, truncateName(record.caller))
+    const mcpMethod = headerValue(record.requestFields, 'mcp-method')
     if (mcpMethod === undefined) return
-    this.text(KEYS.mcpMethod, nameOf(mcpMethod))
-    this.text(KEYS.mcpName, nameOf(fieldValue(record.requestFields, 'mcp-name')))
+    this.text(KEYS.mcpMethod, truncateName(mcpMethod))
+    this.text(KEYS.mcpName, truncateName(headerValue(record.requestFields, 'mcp-name')))
   }
 
-  private encodeFields({ requestFields, responseFields }: AccessRecord): void {
+  private encodeHeaders({ requestFields, responseHeaders }: AccessRecord): void {
     const { json } = this
     if (this.requestFields.isUsed) {
       json.raw(KEYS.requestHeaders)
       this.requestFields.write(requestFields, json)
     }
-    if (this.responseFields.isUsed) {
+    if (this.responseHeaders.isUsed) {
       json.raw(KEYS.responseHeaders)
-      this.responseFields.write(responseFields, json)
+      this.responseHeaders.write(responseHeaders, json)
     }
   }
 
@@ -215,36 +219,36 @@ export class AccessLog {
     this.json.string(value)
   }
 
-  private levelOf(status: number): LogLevel {
+  private getLevel(status: number): LogLevel {
     if (status < 500 || this.level === 'error') return this.level
     return 'warn'
   }
 }
 
-function nameOf(name: string | undefined): string | undefined {
+function truncateName(name: string | undefined): string | undefined {
   return name === '' ? undefined : name?.slice(0, NAME_CHARACTERS_MAX)
 }
 
-function callText({ caller, requestFields }: AccessRecord): string {
-  const mcp = (name: string): string | undefined => fieldValue(requestFields, name)
+function formatCallFields({ caller, requestFields }: AccessRecord): string {
+  const mcp = (name: string): string | undefined => headerValue(requestFields, name)
   const values = { caller, mcp_method: mcp('mcp-method'), mcp_name: mcp('mcp-name') }
   let text = ''
   for (const [key, value] of Object.entries(values)) {
-    const name = nameOf(value)
-    if (name !== undefined) text += ` ${key}=${plainText(name)}`
+    const name = truncateName(value)
+    if (name !== undefined) text += ` ${key}=${quoteIfNeeded(name)}`
   }
   return text
 }
 
 /** Shrinks an oversized record by dropping its headers and truncating long strings. */
-function withoutFields(record: AccessRecord): AccessRecord {
+function truncateRecord(record: AccessRecord): AccessRecord {
   const { method, host, target } = record
   return {
     ...record,
-    method: method.slice(0, CUT_CHARACTERS),
-    host: host.slice(0, CUT_CHARACTERS),
-    target: withoutQuery(target).slice(0, CUT_CHARACTERS),
+    method: method.slice(0, TRUNCATED_LENGTH),
+    host: host.slice(0, TRUNCATED_LENGTH),
+    target: withoutQuery(target).slice(0, TRUNCATED_LENGTH),
     requestFields: [],
-    responseFields: [],
+    responseHeaders: [],
   }
 }

@@ -5,7 +5,7 @@ import type { Logger } from './logger.ts'
 const INTERVAL_MS = 5_000
 
 /** Counts of what a program is waiting for during shutdown, e.g. `{ requests: 3 }`. */
-export type Pending = Readonly<Record<string, number>>
+export type PendingCounts = Readonly<Record<string, number>>
 
 /**
  * Periodically logs what a graceful shutdown is still waiting for and how much time is left, so
@@ -15,14 +15,14 @@ export class DrainProgress {
   private readonly timer: NodeJS.Timeout
 
   /** `deadlineMs` is on the `performance.now()` clock. */
-  constructor(logger: Logger, deadlineMs: number, pending: () => Pending) {
+  constructor(logger: Logger, deadlineMs: number, pending: () => PendingCounts) {
     const log = (): void => {
       const counts = pending()
       if (Object.values(counts).every((count) => count === 0)) return
-      const restMs = Math.max(0, Math.round((deadlineMs - performance.now()) / 1_000) * 1_000)
+      const remainingMs = Math.max(0, Math.round((deadlineMs - performance.now()) / 1_000) * 1_000)
       logger.info('waiting for requests in flight', {
         ...counts,
-        'at-most': formatDuration(restMs),
+        'at-most': formatDuration(remainingMs),
       })
     }
     log()

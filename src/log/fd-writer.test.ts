@@ -13,7 +13,7 @@ test('lines arrive complete and in order, and close waits for them', async () =>
   for (const line of lines) writer.write(line)
   await writer.close()
   expect(readFileSync(path, 'utf8')).toBe(lines.join(''))
-  expect(writer.lost).toBe(0)
+  expect(writer.lostLines).toBe(0)
   closeSync(fd)
 })
 
@@ -26,11 +26,11 @@ test('lines beyond the buffer limit are dropped and counted while the descriptor
   const writer = new FdWriter(fd)
   const line = 'x'.repeat(1_048_576)
   const told: number[] = []
-  writer.onSpace = (lines) => told.push(lines)
+  writer.onLinesLost = (lines) => told.push(lines)
   for (let count = 0; count < 12; count += 1) writer.write(line)
   await writer.close()
   // One is in flight, eight wait.
-  expect(writer.lost).toBe(3)
+  expect(writer.lostLines).toBe(3)
   // Called as soon as there is room again, and only once.
   expect(told).toEqual([3])
   closeSync(fd)

@@ -5,13 +5,13 @@ import { errorCode } from '../std/errors.ts'
  * Lines are batched for this long, or up to this many bytes, because a write costs as much as
  * proxying a request.
  */
-const GATHER_MS = 20
-const GATHER_BYTES = 65_536
+const BATCH_DELAY_MS = 20
+const BATCH_BYTES = 65_536
 /** Maximum bytes buffered for a slow reader. Further lines are dropped. */
-const WAITING_MAX_BYTES = 8_388_608
+const BUFFERED_BYTES_MAX = 8_388_608
 const RETRY_MS = 20
 /** On close, give up on a reader that has made no progress for this long. */
-const STALLED_MS = 10_000
+const STALL_TIMEOUT_MS = 10_000
 
 /**
  * Writes lines to a file descriptor from the thread pool, one write at a time, so that a stalled
@@ -26,9 +26,9 @@ const STALLED_MS = 10_000
  */
 export class FdWriter {
   /** The total number of dropped lines. */
-  lost = 0
+  lostLines = 0
   /** Called with the number of newly dropped lines once a write succeeds again. */
-  onSpace: ((lines: number) => void) | undefined
+  onLinesLost: ((lines: number) => void) | undefined
   private reportedLost = 0
   private readonly fd: number
   /** Buffered chunks, oldest first. Only the last one is appended to. */
@@ -38,11 +38,11 @@ export class FdWriter {
    * collections.
    */
   private spare: Chunk | undefined
-  private waitingBytes = 0
+  private bufferedBytes = 0
   private inFlight = false
-  private gathering: NodeJS.Timeout | undefined
+  private flushTimer: NodeJS.Timeout | undefined
   /** The stall timeout while `close` is waiting. Every successful write resets it. */
-  private stalled: NodeJS.Timeout | undefined
+  private stallTimer: NodeJS.Timeout | undefined
   private onIdle: (() => void) | undefined
 
   constructor(fd: number) {
@@ -53,25 +53,25 @@ export class FdWriter {
   /** Buffers a line, which must include its line ending. Bytes are copied. */
   write(line: string | Uint8Array): void {
     const byteLength = typeof line === 'string' ? Buffer.byteLength(line) : line.length
-    if (this.waitingBytes + byteLength > WAITING_MAX_BYTES) {
-      this.lost += 1
+    if (this.bufferedBytes + byteLength > BUFFERED_BYTES_MAX) {
+      this.lostLines += 1
       return
     }
     this.chunkWithRoom(byteLength).append(line)
-    this.waitingBytes += byteLength
-    if (!this.inFlight) this.gather()
+    this.bufferedBytes += byteLength
+    if (!this.inFlight) this.scheduleFlush()
   }
 
   /** Resolves once all lines are written, or the reader has stalled. */
   close(): Promise<void> {
     process.off('exit', this.onExit)
-    if (!this.inFlight) this.next()
+    if (!this.inFlight) this.flushNextChunk()
     if (!this.inFlight) return Promise.resolve()
     return new Promise((resolve) => {
-      this.stalled = setTimeout(resolve, STALLED_MS)
+      this.stallTimer = setTimeout(resolve, STALL_TIMEOUT_MS)
       this.onIdle = () => {
-        clearTimeout(this.stalled)
-        this.stalled = undefined
+        clearTimeout(this.stallTimer)
+        this.stallTimer = undefined
         resolve()
       }
     })
@@ -88,7 +88,7 @@ export class FdWriter {
   private chunkWithRoom(byteLength: number): Chunk {
     const last = this.chunks.at(-1)
     if (last !== undefined && last.room >= byteLength) return last
-    const chunk = byteLength > GATHER_BYTES ? new Chunk(byteLength) : this.emptyChunk()
+    const chunk = byteLength > BATCH_BYTES ? new Chunk(byteLength) : this.emptyChunk()
     this.chunks.push(chunk)
     return chunk
   }
@@ -96,17 +96,17 @@ export class FdWriter {
   private emptyChunk(): Chunk {
     const { spare } = this
     this.spare = undefined
-    return spare ?? new Chunk(GATHER_BYTES)
+    return spare ?? new Chunk(BATCH_BYTES)
   }
 
-  private gather(): void {
-    if (this.waitingBytes >= GATHER_BYTES) this.next()
-    else this.gathering ??= setTimeout(() => this.next(), GATHER_MS).unref()
+  private scheduleFlush(): void {
+    if (this.bufferedBytes >= BATCH_BYTES) this.flushNextChunk()
+    else this.flushTimer ??= setTimeout(() => this.flushNextChunk(), BATCH_DELAY_MS).unref()
   }
 
-  private next(): void {
-    clearTimeout(this.gathering)
-    this.gathering = undefined
+  private flushNextChunk(): void {
+    clearTimeout(this.flushTimer)
+    this.flushTimer = undefined
     const chunk = this.chunks.shift()
     this.inFlight = chunk !== undefined
     if (chunk === undefined) {
@@ -114,33 +114,33 @@ export class FdWriter {
       return
     }
     const { bytes } = chunk
-    this.waitingBytes -= bytes.length
+    this.bufferedBytes -= bytes.length
     this.send(chunk, bytes)
   }
 
   /** Writes `rest`, the part of the chunk that has not been written yet. */
   private send(chunk: Chunk, rest: Uint8Array): void {
     write(this.fd, rest, 0, rest.length, null, (error, written) => {
-      if (error === null) this.stalled?.refresh()
-      if (error === null && written === rest.length) this.sent(chunk)
+      if (error === null) this.stallTimer?.refresh()
+      if (error === null && written === rest.length) this.handleWritten(chunk)
       else if (error === null) this.send(chunk, rest.subarray(written))
       else if (errorCode(error) === 'EAGAIN') this.retry(chunk, rest)
       else {
-        this.lost += chunk.lineCount
-        this.next()
+        this.lostLines += chunk.lineCount
+        this.flushNextChunk()
       }
     })
   }
 
-  private sent(chunk: Chunk): void {
-    const lines = this.lost - this.reportedLost
-    this.reportedLost = this.lost
-    if (lines > 0) this.onSpace?.(lines)
+  private handleWritten(chunk: Chunk): void {
+    const lines = this.lostLines - this.reportedLost
+    this.reportedLost = this.lostLines
+    if (lines > 0) this.onLinesLost?.(lines)
     chunk.clear()
-    if (chunk.room === GATHER_BYTES) this.spare = chunk
+    if (chunk.room === BATCH_BYTES) this.spare = chunk
     this.inFlight = false
-    if (this.onIdle !== undefined) this.next()
-    else if (this.chunks.length > 0) this.gather()
+    if (this.onIdle !== undefined) this.flushNextChunk()
+    else if (this.chunks.length > 0) this.scheduleFlush()
   }
 
   /**

@@ -1,5 +1,5 @@
-import type { Fields } from '../http/fields.ts'
-import { detached } from './detached.ts'
+import type { RawHeaders } from '../http/headers.ts'
+import { copyString } from './copy-string.ts'
 import { JsonBytes } from './json-bytes.ts'
 
 /**
@@ -16,7 +16,7 @@ export interface HeaderFilter {
  * `X-Api-Key`, `X-Vault-Token`, `Mcp-Session-Id` and so on. Their presence is logged, but never
  * their values.
  */
-const REDACTED = new RegExp(
+const CREDENTIAL_HEADERS = new RegExp(
   '(^|-)(' +
     'authorization|cookie2?|(access)?token|secret|password|credentials?|session|jwt|oidc-data|' +
     '(api|auth|access|subscription|functions)-?key|auth$' +
@@ -24,7 +24,7 @@ const REDACTED = new RegExp(
 )
 
 /** Headers that contain URLs. Like the request target, their queries may contain credentials. */
-const URLS: ReadonlySet<string> = new Set([
+const URL_HEADERS: ReadonlySet<string> = new Set([
   'referer',
   'location',
   'content-location',
@@ -38,18 +38,18 @@ const URLS: ReadonlySet<string> = new Set([
 ])
 
 /** How a header is logged. */
-interface Logged {
+interface HeaderFormat {
   /** The pre-encoded JSON before the values, e.g. `"Content-Type":[`. */
   readonly opening: Uint8Array
   readonly kind: 'plain' | 'redacted' | 'url'
 }
 
 /** The cached logging decision for one header name. */
-interface Decision {
+interface HeaderDecision {
   /** The name as spelled in the request. */
   readonly name: string
   /** Undefined if the header is not logged. */
-  readonly logged: Logged | undefined
+  readonly format: HeaderFormat | undefined
 }
 
 const BRACE_OPEN = Buffer.from('{')
@@ -65,13 +65,13 @@ const NAMES_MAX = 1_000
 export class FieldSelection {
   private readonly allowed: ReadonlySet<string>
   private readonly blocked: ReadonlySet<string>
-  private readonly byName = new Map<string, Decision>()
-  private readonly byLowerName = new Map<string, Logged>()
+  private readonly byName = new Map<string, HeaderDecision>()
+  private readonly byLowerName = new Map<string, HeaderFormat>()
   /**
    * The decisions for the most recent headers, by position. Consecutive requests often have the
    * same headers.
    */
-  private readonly decisions: Decision[] = []
+  private readonly decisions: HeaderDecision[] = []
   /** Scratch buffer for `read`. */
   private json: JsonBytes | undefined
 
@@ -88,67 +88,69 @@ export class FieldSelection {
    * Writes the selected headers as JSON, e.g. `{"Content-Type":["text/plain"]}`. Values are grouped
    * by case-insensitive name.
    */
-  write(fields: Readonly<Fields>, json: JsonBytes): void {
-    this.decideAll(fields)
+  write(headers: Readonly<RawHeaders>, json: JsonBytes): void {
+    this.decideAll(headers)
     json.raw(BRACE_OPEN)
     let isFirst = true
-    for (let at = 0; at < this.decisions.length; at += 1) {
-      const logged = this.decisions[at]?.logged
-      if (logged === undefined || this.isBefore(at, logged)) continue
+    for (let index = 0; index < this.decisions.length; index += 1) {
+      const format = this.decisions[index]?.format
+      if (format === undefined || this.appearsEarlier(index, format)) continue
       if (!isFirst) json.raw(COMMA)
       isFirst = false
-      json.raw(logged.opening)
-      this.writeValues(fields, at, logged, json)
+      json.raw(format.opening)
+      this.writeValues(headers, index, format, json)
       json.raw(BRACKET_CLOSE)
     }
     json.raw(BRACE_CLOSE)
   }
 
   /** Returns the selected headers as an object, grouped by case-insensitive name. */
-  read(fields: Readonly<Fields>): Readonly<Record<string, readonly string[]>> {
+  read(headers: Readonly<RawHeaders>): Readonly<Record<string, readonly string[]>> {
     this.json ??= new JsonBytes()
     this.json.clear()
-    this.write(fields, this.json)
+    this.write(headers, this.json)
     return JSON.parse(Buffer.from(this.json.bytes).toString()) as Record<string, string[]>
   }
 
-  private decideAll(fields: Readonly<Fields>): void {
+  private decideAll(headers: Readonly<RawHeaders>): void {
     const { decisions } = this
-    const count = fields.length / 2
+    const count = headers.length / 2
     if (decisions.length > count) decisions.length = count
-    for (let at = 0; at < count; at += 1) {
-      const name = fields[2 * at] as string
-      if (decisions[at]?.name !== name) decisions[at] = this.byName.get(name) ?? this.learn(name)
+    for (let index = 0; index < count; index += 1) {
+      const name = headers[2 * index] as string
+      if (decisions[index]?.name !== name)
+        decisions[index] = this.byName.get(name) ?? this.decide(name)
     }
   }
 
-  private isBefore(end: number, logged: Logged): boolean {
-    for (let at = 0; at < end; at += 1) if (this.decisions[at]?.logged === logged) return true
+  private appearsEarlier(end: number, format: HeaderFormat): boolean {
+    for (let index = 0; index < end; index += 1)
+      if (this.decisions[index]?.format === format) return true
     return false
   }
 
   /** Writes, in order, the values of all headers with the same name as the one at index `first`. */
   private writeValues(
-    fields: Readonly<Fields>,
+    headers: Readonly<RawHeaders>,
     first: number,
-    logged: Logged,
+    format: HeaderFormat,
     json: JsonBytes,
   ): void {
-    for (let at = first; at < this.decisions.length; at += 1) {
-      if (this.decisions[at]?.logged !== logged) continue
-      if (at > first) json.raw(COMMA)
-      const value = fields[2 * at + 1] as string
-      if (logged.kind === 'redacted') json.raw(REDACTION)
-      else json.string(logged.kind === 'url' ? withoutSecrets(value) : value)
+    for (let index = first; index < this.decisions.length; index += 1) {
+      if (this.decisions[index]?.format !== format) continue
+      if (index > first) json.raw(COMMA)
+      const value = headers[2 * index + 1] as string
+      if (format.kind === 'redacted') json.raw(REDACTION)
+      else json.string(format.kind === 'url' ? withoutSecrets(value) : value)
     }
   }
 
-  private learn(written: string): Decision {
-    const name = detached(written)
+  private decide(rawName: string): HeaderDecision {
+    const name = copyString(rawName)
     const lowerName = name.toLowerCase()
     const isAllowed = this.allowed.has(lowerName) || this.allowed.has('*')
     const isLogged = this.allowed.size > 0 ? isAllowed : !this.blocked.has(lowerName)
-    const decision = { name, logged: isLogged ? this.loggedAs(lowerName) : undefined }
+    const decision = { name, format: isLogged ? this.getFormat(lowerName) : undefined }
     if (this.byName.size < NAMES_MAX) this.byName.set(name, decision)
     return decision
   }
@@ -156,20 +158,20 @@ export class FieldSelection {
   /**
    * Returns the same object for every casing of a name, so that names can be compared by identity.
    */
-  private loggedAs(lowerName: string): Logged {
-    let logged = this.byLowerName.get(lowerName)
-    if (logged === undefined) {
+  private getFormat(lowerName: string): HeaderFormat {
+    let format = this.byLowerName.get(lowerName)
+    if (format === undefined) {
       const opening = Buffer.from(`${JSON.stringify(canonicalName(lowerName))}:[`)
-      logged = { opening, kind: kindOf(lowerName) }
-      if (this.byLowerName.size < NAMES_MAX) this.byLowerName.set(lowerName, logged)
+      format = { opening, kind: classifyHeader(lowerName) }
+      if (this.byLowerName.size < NAMES_MAX) this.byLowerName.set(lowerName, format)
     }
-    return logged
+    return format
   }
 }
 
-function kindOf(lowerName: string): Logged['kind'] {
-  if (REDACTED.test(lowerName)) return 'redacted'
-  return URLS.has(lowerName) ? 'url' : 'plain'
+function classifyHeader(lowerName: string): HeaderFormat['kind'] {
+  if (CREDENTIAL_HEADERS.test(lowerName)) return 'redacted'
+  return URL_HEADERS.has(lowerName) ? 'url' : 'plain'
 }
 
 /**

@@ -3,7 +3,7 @@ import { escapeControls } from '../std/terminal-text.ts'
 /** The initial capacity, enough for an ordinary access log line. */
 const BYTES_MIN = 4_096
 
-const BYTES_KEPT_MAX = 65_536
+const RETAINED_BYTES_MAX = 65_536
 
 const SHORT_BYTES = 64
 
@@ -11,7 +11,7 @@ const QUOTE = 0x22
 const DIGIT_0 = 0x30
 
 /** Lookup table of the ASCII characters that need no escaping in a JSON string (RFC 8259 §7). */
-const STANDS_FOR_ITSELF = Uint8Array.from({ length: 128 }, (_, code) =>
+const NEEDS_NO_ESCAPE = Uint8Array.from({ length: 128 }, (_, code) =>
   code >= 0x20 && code !== QUOTE && code !== 0x5c && code !== 0x7f ? 1 : 0,
 )
 
@@ -35,55 +35,55 @@ export class JsonBytes {
   /** Resets the buffer. Releases it if an unusually long line made it grow. */
   clear(): void {
     this.length = 0
-    if (this.buffer.length > BYTES_KEPT_MAX) this.buffer = Buffer.allocUnsafeSlow(BYTES_MIN)
+    if (this.buffer.length > RETAINED_BYTES_MAX) this.buffer = Buffer.allocUnsafeSlow(BYTES_MIN)
   }
 
   /** Appends pre-encoded JSON. */
   raw(piece: Uint8Array): void {
-    this.makeRoom(piece.length)
+    this.ensureCapacity(piece.length)
     const { buffer } = this
-    let at = this.length
+    let offset = this.length
     // For short pieces a loop is faster than `set`.
-    if (piece.length > SHORT_BYTES) buffer.set(piece, at)
-    else for (let i = 0; i < piece.length; i++) buffer[at++] = piece[i] as number
+    if (piece.length > SHORT_BYTES) buffer.set(piece, offset)
+    else for (let i = 0; i < piece.length; i++) buffer[offset++] = piece[i] as number
     this.length += piece.length
   }
 
   /** Appends a quoted, escaped JSON string. */
   string(text: string): void {
-    this.makeRoom(text.length + 2)
+    this.ensureCapacity(text.length + 2)
     const { buffer } = this
-    let at = this.length
-    buffer[at++] = QUOTE
+    let offset = this.length
+    buffer[offset++] = QUOTE
     for (let i = 0; i < text.length; i++) {
       const code = text.charCodeAt(i)
-      if (STANDS_FOR_ITSELF[code] !== 1) return this.escaped(text)
-      buffer[at++] = code
+      if (NEEDS_NO_ESCAPE[code] !== 1) return this.appendEscaped(text)
+      buffer[offset++] = code
     }
-    buffer[at++] = QUOTE
-    this.length = at
+    buffer[offset++] = QUOTE
+    this.length = offset
   }
 
   /** Appends text without quotes or escapes. */
   text(text: string): void {
-    this.makeRoom(3 * text.length)
+    this.ensureCapacity(3 * text.length)
     this.length += this.buffer.write(text, this.length)
   }
 
   /** Appends a non-negative integer. */
   integer(value: number): void {
     if (value >= 10) this.integer(Math.floor(value / 10))
-    this.makeRoom(1)
+    this.ensureCapacity(1)
     this.buffer[this.length++] = DIGIT_0 + (value % 10)
   }
 
-  private escaped(text: string): void {
+  private appendEscaped(text: string): void {
     const json = escapeControls(JSON.stringify(text))
-    this.makeRoom(3 * json.length)
+    this.ensureCapacity(3 * json.length)
     this.length += this.buffer.write(json, this.length)
   }
 
-  private makeRoom(byteCount: number): void {
+  private ensureCapacity(byteCount: number): void {
     const needed = this.length + byteCount
     if (needed <= this.buffer.length) return
     const larger = Buffer.allocUnsafeSlow(2 * needed)

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest'
 import { SecretText } from '../config/schema/secret-text.ts'
 import { CodedError } from '../std/errors.ts'
 import { FdWriter } from './fd-writer.ts'
-import { openLog, jsonMembers } from './json-logger.ts'
+import { openLog, serializeFields } from './json-logger.ts'
 import type { LogFields } from './logger.ts'
 import type { LogConfig } from './settings.ts'
 
@@ -105,12 +105,12 @@ test('a full disk only loses messages', async () => {
   log.logger.info('one')
   log.logger.info('two')
   await log.close()
-  expect(writer.lost).toBe(2)
+  expect(writer.lostLines).toBe(2)
   closeSync(fd)
 })
 
 function parsed(fields: LogFields): unknown {
-  return JSON.parse(`{"level":30${jsonMembers(fields)}}`)
+  return JSON.parse(`{"level":30${serializeFields(fields)}}`)
 }
 
 function parsedFromPino(fields: LogFields): unknown {
@@ -133,7 +133,7 @@ test('serializeFields: a repeated reference is not treated as circular', () => {
   const twice = { size: 1n }
   const circle: Record<string, unknown> = { first: twice, second: [twice] }
   circle['inner'] = { circle }
-  expect(jsonMembers({ circle })).toBe(
+  expect(serializeFields({ circle })).toBe(
     ',"circle":{"first":{"size":1},"second":[{"size":1}],"inner":{"circle":"[Circular]"}}',
   )
   expect(parsed({ circle })).toEqual(parsedFromPino({ circle }))
@@ -145,5 +145,7 @@ test('serializeFields: a value that throws does not affect other fields', () => 
       throw new Error('broken')
     },
   }
-  expect(jsonMembers({ broken, absent: undefined, n: 1 })).toBe(',"broken":"[unreadable]","n":1')
+  expect(serializeFields({ broken, absent: undefined, n: 1 })).toBe(
+    ',"broken":"[unreadable]","n":1',
+  )
 })

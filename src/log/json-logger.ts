@@ -60,7 +60,7 @@ export function openLog(
   destination.on?.('error', () => {})
   const text = new TextLines(destination.hasColors === true)
   const lostLines = (): number => destination.lostLines ?? 0
-  const parts = {
+  const shared = {
     write,
     lostLines,
     line: new JsonBytes(),
@@ -72,10 +72,10 @@ export function openLog(
   const configure = (changed: LogConfig): void => {
     levels.change(changed)
     const { format } = changed
-    parts.isText = format === 'text' || (format === 'auto' && destination.isTerminal === true)
+    shared.isText = format === 'text' || (format === 'auto' && destination.isTerminal === true)
   }
   configure(config)
-  const logger = new ProgramLogger(parts, '', {})
+  const logger = new ProgramLogger(shared, '', {})
   destination.onLost?.((lines) => logger.warn('log lines were lost', { lines }))
   return {
     logger,
@@ -92,10 +92,10 @@ function standardError(): LogDestination {
     hasColors: wantsColor(stderr, env),
     write: (line) => writer.write(line),
     get lostLines() {
-      return writer.lost
+      return writer.lostLines
     },
     onLost: (report) => {
-      writer.onSpace = report
+      writer.onLinesLost = report
     },
     close: async () => writer.close(),
   }
@@ -110,7 +110,7 @@ function writeSafely(destination: LogDestination, line: string | Uint8Array): vo
 }
 
 /** State shared by all of a program's loggers. */
-interface LogParts {
+interface SharedLogState {
   readonly write: (line: string | Uint8Array) => void
   readonly lostLines: () => number
   /** The reusable buffer for pre-encoded lines. */
@@ -137,7 +137,7 @@ class LineClock {
 }
 
 class ProgramLogger implements Logger {
-  private readonly parts: LogParts
+  private readonly shared: SharedLogState
   private readonly subsystem: string
   private readonly fields: LogFields
   /** The part of this logger's JSON lines between the timestamp and the message. */
@@ -149,23 +149,23 @@ class ProgramLogger implements Logger {
   /** The LogLevels version that `threshold` was computed from. */
   private version = -1
 
-  constructor(parts: LogParts, subsystem: string, fields: LogFields) {
+  constructor(shared: SharedLogState, subsystem: string, fields: LogFields) {
     const bound = { ...(subsystem === '' ? {} : { subsystem }), ...fields }
-    this.parts = parts
+    this.shared = shared
     this.subsystem = subsystem
     this.fields = fields
-    this.prefixText = `${jsonMembers(bound)},"msg":`
+    this.prefixText = `${serializeFields(bound)},"msg":`
     this.prefix = Buffer.from(this.prefixText)
-    const { text } = parts
+    const { text } = shared
     this.texts = { subsystem: text.subsystem(subsystem), fields: text.fields(fields) }
   }
 
   get isText(): boolean {
-    return this.parts.isText
+    return this.shared.isText
   }
 
   get lostLines(): number {
-    return this.parts.lostLines()
+    return this.shared.lostLines()
   }
 
   debug(message: string, fields?: LogFields): void {
@@ -186,10 +186,10 @@ class ProgramLogger implements Logger {
 
   writeEncoded(level: LogLevel, message: string, fields: Uint8Array): void {
     if (!this.isEnabled(level)) return
-    const { line, clock, write, isText } = this.parts
+    const { line, clock, write, isText } = this.shared
     line.clear()
     if (isText) {
-      line.text(this.textOf(level, message))
+      line.text(this.formatTextPrefix(level, message))
       line.raw(SPACE)
       line.raw(fields)
       line.raw(TEXT_END)
@@ -208,38 +208,38 @@ class ProgramLogger implements Logger {
   }
 
   writeLines(lines: Uint8Array): void {
-    this.parts.write(lines)
+    this.shared.write(lines)
   }
 
   child(subsystem: string | undefined, fields: LogFields = {}): Logger {
     const name = [this.subsystem, subsystem ?? ''].filter((part) => part !== '').join('.')
-    return new ProgramLogger(this.parts, name, { ...this.fields, ...readable(fields) })
+    return new ProgramLogger(this.shared, name, { ...this.fields, ...normalizeFields(fields) })
   }
 
   isEnabled(level: LogLevel): boolean {
-    const { levels } = this.parts
+    const { levels } = this.shared
     if (this.version !== levels.version) {
       this.version = levels.version
-      this.threshold = levels.thresholdOf(this.subsystem)
+      this.threshold = levels.getThreshold(this.subsystem)
     }
-    return rankOf(level) >= this.threshold
+    return getLevelRank(level) >= this.threshold
   }
 
   private log(level: LogLevel, message: string, fields: LogFields = {}): void {
     if (!this.isEnabled(level)) return
-    const { isText, text, clock, write } = this.parts
+    const { isText, text, clock, write } = this.shared
     if (!isText) {
       const head = `{"level":"${level}","ts":"${clock.text()}"${this.prefixText}`
-      const rest = `${JSON.stringify(message)}${jsonMembers(readable(fields))}`
+      const rest = `${JSON.stringify(message)}${serializeFields(normalizeFields(fields))}`
       return write(escapeControls(`${head}${rest}}\n`))
     }
-    const shown = hasError(fields) ? readable(fields) : fields
-    write(`${this.textOf(level, message)}${text.fields(shown)}\n`)
+    const textFields = hasError(fields) ? normalizeFields(fields) : fields
+    write(`${this.formatTextPrefix(level, message)}${text.fields(textFields)}\n`)
   }
 
   /** Formats a text line up to, but not including, the message's own fields. */
-  private textOf(level: LogLevel, message: string): string {
-    const { text, clock } = this.parts
+  private formatTextPrefix(level: LogLevel, message: string): string {
+    const { text, clock } = this.shared
     return text.head(level, clock.text(), this.texts.subsystem, message) + this.texts.fields
   }
 }
@@ -247,14 +247,14 @@ class ProgramLogger implements Logger {
 /**
  * Keys present in every line. A field with one of these names is renamed to avoid a duplicate key.
  */
-const TAKEN = new Set(['level', 'ts', 'subsystem', 'msg'])
+const RESERVED_KEYS = new Set(['level', 'ts', 'subsystem', 'msg'])
 
-function readable(fields: LogFields): LogFields {
+function normalizeFields(fields: LogFields): LogFields {
   const result: Record<string, unknown> = {}
   for (const [key, value] of Object.entries(fields)) {
-    if (!(value instanceof Error)) result[TAKEN.has(key) ? `${key}_` : key] = value
-    else if (key === 'error') Object.assign(result, explained(value))
-    else result[key] = explained(value)
+    if (!(value instanceof Error)) result[RESERVED_KEYS.has(key) ? `${key}_` : key] = value
+    else if (key === 'error') Object.assign(result, serializeError(value))
+    else result[key] = serializeError(value)
   }
   return result
 }
@@ -264,7 +264,7 @@ function hasError(fields: LogFields): boolean {
   return false
 }
 
-function explained(error: Error): LogFields {
+function serializeError(error: Error): LogFields {
   const code = errorCode(error)
   return { error: describeError(error), ...(code === undefined ? {} : { code }) }
 }
@@ -285,16 +285,16 @@ class LogLevels {
   }
 
   /** Returns the rank of the lowest level enabled for `subsystem`. */
-  thresholdOf(subsystem: string): number {
+  getThreshold(subsystem: string): number {
     const listed = this.config.subsystems.some(
       (name) => subsystem === name || subsystem.startsWith(`${name}.`),
     )
-    return listed ? 0 : rankOf(this.config.level)
+    return listed ? 0 : getLevelRank(this.config.level)
   }
 }
 
 /** Returns a level's numeric rank, from 0 for `debug` up to `error`. */
-function rankOf(level: LogLevel): number {
+function getLevelRank(level: LogLevel): number {
   return LOG_LEVELS.indexOf(level)
 }
 
@@ -303,36 +303,36 @@ function rankOf(level: LogLevel): number {
  * throws, so a bad value cannot lose the log line. Values that JSON omits, such as `undefined`, are
  * skipped.
  */
-export function jsonMembers(fields: LogFields): string {
-  let members = ''
+export function serializeFields(fields: LogFields): string {
+  let serialized = ''
   for (const key of Object.keys(fields)) {
-    const json = jsonOf(fields[key])
-    if (json !== undefined) members += `,${JSON.stringify(key)}:${json}`
+    const json = safeStringify(fields[key])
+    if (json !== undefined) serialized += `,${JSON.stringify(key)}:${json}`
   }
-  return members
+  return serialized
 }
 
-function jsonOf(value: unknown): string | undefined {
+function safeStringify(value: unknown): string | undefined {
   if (typeof value === 'bigint') return String(value)
   try {
     return JSON.stringify(value)
   } catch {
-    return lenientJsonOf(value)
+    return lenientStringify(value)
   }
 }
 
 /** Serializes values that `JSON.stringify` rejects because they contain a cycle or a `bigint`. */
-function lenientJsonOf(value: unknown): string {
+function lenientStringify(value: unknown): string {
   /** The chain of objects from `value` down to the one being serialized. */
   const path: unknown[] = []
   try {
-    return JSON.stringify(value, function (this: unknown, _key, member: unknown) {
-      if (typeof member === 'bigint') return Number(member)
-      if (typeof member !== 'object' || member === null) return member
+    return JSON.stringify(value, function (this: unknown, _key, property: unknown) {
+      if (typeof property === 'bigint') return Number(property)
+      if (typeof property !== 'object' || property === null) return property
       path.length = path.indexOf(this) + 1
-      if (path.includes(member)) return '[Circular]'
-      path.push(member)
-      return member
+      if (path.includes(property)) return '[Circular]'
+      path.push(property)
+      return property
     })
   } catch {
     // A getter or a `toJSON` threw.

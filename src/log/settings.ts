@@ -18,7 +18,7 @@ export const logSection = section(
       ifEmpty: 'harmless',
       help:
         'Log all messages from these subsystems, regardless of level. Use a name such as ' +
-          'proxy.access, or a parent such as proxy to include its children.',
+        'proxy.access, or a parent such as proxy to include its children.',
     }),
   },
   { help: 'Structured logs on stderr, one line per message.', reload: true },

@@ -29,7 +29,7 @@ export class TextLines {
   constructor(colors: boolean) {
     this.colors = colors
     const name = (level: LogLevel): string =>
-      this.painted(LEVEL_COLORS[level], level.toUpperCase().padEnd(5))
+      this.colorize(LEVEL_COLORS[level], level.toUpperCase().padEnd(5))
     this.levels = {
       debug: name('debug'),
       info: name('info'),
@@ -40,13 +40,13 @@ export class TextLines {
 
   /** Formats a logger's subsystem, with a trailing space. */
   subsystem(name: string): string {
-    return name === '' ? '' : `${this.painted(DIM, plainText(name))} `
+    return name === '' ? '' : `${this.colorize(DIM, quoteIfNeeded(name))} `
   }
 
   /** Formats a line up to its fields. `subsystem` must come from the `subsystem` method. */
   head(level: LogLevel, time: string, subsystem: string, message: string): string {
-    const text = PRINTABLE.test(message) ? message : plainText(message)
-    return `${this.painted(DIM, time)} ${this.levels[level]} ${subsystem}${text}`
+    const text = PRINTABLE.test(message) ? message : quoteIfNeeded(message)
+    return `${this.colorize(DIM, time)} ${this.levels[level]} ${subsystem}${text}`
   }
 
   /** Formats fields, e.g. ` node-id=n1 reason="nothing listens there"`. */
@@ -54,20 +54,20 @@ export class TextLines {
     let text = ''
     for (const name of Object.keys(fields)) {
       const value = fields[name]
-      if (value !== undefined) text += this.nameOf(name) + shown(value)
+      if (value !== undefined) text += this.formatFieldName(name) + formatValue(value)
     }
     return text
   }
 
-  private nameOf(name: string): string {
-    const known = this.names.get(name)
-    if (known !== undefined) return known
-    const text = ` ${this.painted(DIM, `${plainText(name)}=`)}`
+  private formatFieldName(name: string): string {
+    const cached = this.names.get(name)
+    if (cached !== undefined) return cached
+    const text = ` ${this.colorize(DIM, `${quoteIfNeeded(name)}=`)}`
     if (this.names.size < NAMES_MAX) this.names.set(name, text)
     return text
   }
 
-  private painted(color: number, text: string): string {
+  private colorize(color: number, text: string): string {
     return this.colors ? `\u001b[${color}m${text}\u001b[0m` : text
   }
 }
@@ -75,12 +75,12 @@ export class TextLines {
 /**
  * Makes a string safe for a terminal: unquoted if possible, otherwise quoted and escaped as JSON.
  */
-export function plainText(text: string): string {
+export function quoteIfNeeded(text: string): string {
   return BARE.test(text) ? text : escapeControls(JSON.stringify(text))
 }
 
-function shown(value: unknown): string {
-  if (typeof value === 'string') return plainText(value)
+function formatValue(value: unknown): string {
+  if (typeof value === 'string') return quoteIfNeeded(value)
   if (typeof value === 'number' || typeof value === 'bigint') return String(value)
   try {
     return escapeControls(JSON.stringify(value) ?? String(value))

@@ -9,7 +9,7 @@ export interface CountedConnection {
 }
 
 /** A metric value computed by a callback at scrape time. */
-class Reading {
+class CallbackValue {
   read: () => number = () => 0
 
   get value(): number {
@@ -18,10 +18,10 @@ class Reading {
 }
 
 interface Families {
-  readonly inFlight: Family<Reading>
+  readonly inFlight: Family<CallbackValue>
   readonly total: Family<Counter>
-  readonly received: Family<Reading>
-  readonly sent: Family<Reading>
+  readonly received: Family<CallbackValue>
+  readonly sent: Family<CallbackValue>
 }
 
 /**
@@ -38,27 +38,27 @@ export class ConnectionMetrics {
    * scope.
    */
   constructor(metrics: Metrics, prefix: string, scopeNames: readonly string[] = []) {
-    const readings = { labelNames: scopeNames, make: () => new Reading() }
+    const callbackFamily = { labelNames: scopeNames, make: () => new CallbackValue() }
     this.families = {
       inFlight: metrics.gaugeFamily(
         `${prefix}_tcp_connections_in_flight`,
         'Open TCP connections.',
-        readings,
+        callbackFamily,
       ),
       total: metrics.counterFamily(
         `${prefix}_tcp_connections_total`,
         'Total TCP connections opened.',
         scopeNames,
       ),
-      received: metrics.counterFamilyOf(
+      received: metrics.customCounterFamily(
         `${prefix}_tcp_received_bytes_total`,
         'Bytes received from clients on TCP connections.',
-        readings,
+        callbackFamily,
       ),
-      sent: metrics.counterFamilyOf(
+      sent: metrics.customCounterFamily(
         `${prefix}_tcp_sent_bytes_total`,
         'Bytes sent to clients on TCP connections.',
-        readings,
+        callbackFamily,
       ),
     }
   }
@@ -66,14 +66,14 @@ export class ConnectionMetrics {
   /** Returns the counters for the scope with these label values. */
   scope(...labels: readonly string[]): ConnectionCounters {
     const key = labels.join('\n')
-    const known = this.scopes.get(key)
-    if (known !== undefined) return known
-    const counters = this.makeScope(labels)
+    const existing = this.scopes.get(key)
+    if (existing !== undefined) return existing
+    const counters = this.createScope(labels)
     this.scopes.set(key, counters)
     return counters
   }
 
-  private makeScope(labels: readonly string[]): ConnectionCounters {
+  private createScope(labels: readonly string[]): ConnectionCounters {
     const { inFlight, total, received, sent } = this.families
     const counters = new ConnectionCounters(total.with(...labels))
     inFlight.with(...labels).read = () => counters.inFlight
@@ -87,7 +87,7 @@ export class ConnectionMetrics {
 export class ConnectionCounters {
   private readonly total: Counter
   private readonly open = new Set<CountedConnection>()
-  private readonly ended = { fromClientBytes: 0, toClientBytes: 0 }
+  private readonly closedTotals = { fromClientBytes: 0, toClientBytes: 0 }
 
   constructor(total: Counter) {
     this.total = total
@@ -98,7 +98,7 @@ export class ConnectionCounters {
   }
 
   bytes(direction: keyof CountedConnection): number {
-    let sum = this.ended[direction]
+    let sum = this.closedTotals[direction]
     for (const connection of this.open) sum += connection[direction]
     return sum
   }
@@ -111,7 +111,7 @@ export class ConnectionCounters {
   /** Records a closed connection, whose byte counts are now final. */
   closed(connection: CountedConnection): void {
     if (!this.open.delete(connection)) return
-    this.ended.fromClientBytes += connection.fromClientBytes
-    this.ended.toClientBytes += connection.toClientBytes
+    this.closedTotals.fromClientBytes += connection.fromClientBytes
+    this.closedTotals.toClientBytes += connection.toClientBytes
   }
 }

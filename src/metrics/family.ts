@@ -13,7 +13,7 @@ export class Family<Member> {
 
   /** Returns the member with these label values, given in the order of `labelNames`. */
   with(...labels: readonly string[]): Member {
-    const key = keyOf(labels)
+    const key = toLabelKey(labels)
     let entry = this.members.get(key)
     if (entry === undefined) {
       entry = { labels, member: this.make() }
@@ -24,7 +24,7 @@ export class Family<Member> {
 
   /** Removes the member with these label values, so that it is no longer exported. */
   remove(...labels: readonly string[]): void {
-    this.members.delete(keyOf(labels))
+    this.members.delete(toLabelKey(labels))
   }
 
   *entries(): Generator<{ labels: Readonly<Record<string, string>>; member: Member }> {
@@ -37,6 +37,6 @@ export class Family<Member> {
   }
 }
 
-function keyOf(labels: readonly string[]): string {
+function toLabelKey(labels: readonly string[]): string {
   return labels.length === 1 ? (labels[0] as string) : labels.join('\n')
 }

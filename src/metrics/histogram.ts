@@ -12,7 +12,7 @@ export const SIZE_BUCKETS: readonly number[] = Array.from({ length: 8 }, (_, i) 
  * Minimum time before a bucket's exemplar is replaced. Exemplars are only read once per scrape, and
  * cost more to record than the count.
  */
-const EXEMPLAR_SECONDS = 1
+const EXEMPLAR_INTERVAL_SECONDS = 1
 
 /** A histogram with per-bucket counts. Cumulative counts are computed at scrape time. */
 export class Histogram {
@@ -34,16 +34,16 @@ export class Histogram {
     while (bucket < this.bounds.length && value > (this.bounds[bucket] as number)) bucket += 1
     this.counts[bucket] = (this.counts[bucket] as number) + 1
     this.sum += value
-    if (traceId !== undefined) this.exemplify(bucket, value, traceId)
+    if (traceId !== undefined) this.recordExemplar(bucket, value, traceId)
   }
 
-  private exemplify(bucket: number, value: number, traceId: string): void {
+  private recordExemplar(bucket: number, value: number, traceId: string): void {
     const timestampSeconds = Date.now() / 1_000
     const last = this.exemplars[bucket]?.timestampSeconds ?? 0
-    if (Math.abs(timestampSeconds - last) < EXEMPLAR_SECONDS) return
+    if (Math.abs(timestampSeconds - last) < EXEMPLAR_INTERVAL_SECONDS) return
     // Copy the id. It may be a slice of the request head, which would keep the whole head in
     // memory.
-    const ownId = Buffer.from(traceId, 'latin1').toString('latin1')
-    this.exemplars[bucket] = { traceId: ownId, value, timestampSeconds }
+    const traceIdCopy = Buffer.from(traceId, 'latin1').toString('latin1')
+    this.exemplars[bucket] = { traceId: traceIdCopy, value, timestampSeconds }
   }
 }

@@ -60,7 +60,7 @@ test('MergedMetrics: limits and utilization come from the most loaded process', 
     const metrics = new Metrics()
     metrics.gauge('process_open_fds', 'Open.', () => load[name])
     metrics.gauge('process_max_fds', 'The limit.', () => 20)
-    metrics.counterOf('piko_event_loop_busy_seconds_total', 'Busy.', () => load[name])
+    metrics.counterFunc('piko_event_loop_busy_seconds_total', 'Busy.', () => load[name])
     return metrics
   }
   const read = async () => new Map([['w1', await loaded('worker').values()]])

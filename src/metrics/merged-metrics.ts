@@ -18,7 +18,7 @@ export type MetricValues = readonly {
 }[]
 
 /** Cumulative metric types, whose values must be kept after a process exits. */
-const COUNTED: ReadonlySet<string> = new Set(['counter', 'histogram'])
+const CUMULATIVE_TYPES: ReadonlySet<string> = new Set(['counter', 'histogram'])
 
 /** Per-process limits and the usage they apply to. The maximum across processes is reported. */
 const PER_PROCESS: ReadonlySet<string> = new Set([
@@ -38,13 +38,13 @@ const BUSY_SECONDS = 'piko_event_loop_busy_seconds_total'
 export class MergedMetrics {
   private readonly read: () => Promise<ReadonlyMap<string, MetricValues>>
   /** Each process's latest snapshot. */
-  private readonly last = new Map<string, MetricValues>()
+  private readonly snapshots = new Map<string, MetricValues>()
   /** For each read in flight, the processes that have exited since it started. */
   private readonly reads = new Set<Set<string>>()
   /** The accumulated totals of processes that have exited. */
   private ended: MetricValues = []
   /** Each process's busy seconds at the last scrape. The key '' is this process. */
-  private readonly busyOf = new Map<string, number>()
+  private readonly busySecondsByProcess = new Map<string, number>()
   private busySeconds = 0
 
   /**
@@ -59,16 +59,16 @@ export class MergedMetrics {
    * Returns a registry of the merged metrics. For metrics that `localValues` also has, its
    * aggregator is used.
    */
-  async registry(own: MetricValues): Promise<Registry> {
+  async registry(localValues: MetricValues): Promise<Registry> {
     await this.update()
-    this.addBusiest([['', own], ...this.last])
+    this.addBusiest([['', localValues], ...this.snapshots])
     const busy = [{ labels: {}, value: this.busySeconds }]
     const registry = new Registry()
-    for (const metric of merged([own, ...this.last.values(), this.ended])) {
-      const shown = metric.name === BUSY_SECONDS ? { ...metric, values: busy } : metric
+    for (const metric of mergeSnapshots([localValues, ...this.snapshots.values(), this.ended])) {
+      const exported = metric.name === BUSY_SECONDS ? { ...metric, values: busy } : metric
       // The registry only uses `name` and `get`, but its type requires the library's metric
       // classes.
-      registry.registerMetric({ ...shown, get: () => shown } as unknown as Metric)
+      registry.registerMetric({ ...exported, get: () => exported } as unknown as Metric)
     }
     return registry
   }
@@ -77,53 +77,57 @@ export class MergedMetrics {
    * Fetches a new snapshot from every process. Also call this before a process exits gracefully.
    */
   async update(): Promise<void> {
-    const ended = new Set<string>()
-    this.reads.add(ended)
-    const all = await this.read().finally(() => this.reads.delete(ended))
-    for (const [id, values] of all) if (!ended.has(id)) this.last.set(id, values)
+    const exitedIds = new Set<string>()
+    this.reads.add(exitedIds)
+    const all = await this.read().finally(() => this.reads.delete(exitedIds))
+    for (const [id, values] of all) if (!exitedIds.has(id)) this.snapshots.set(id, values)
   }
 
   /** Records that a process has exited. Its last reported counts remain in the totals. */
   processEnded(id: string): void {
-    const counted = this.last.get(id)?.filter(({ type }) => COUNTED.has(type)) ?? []
-    this.ended = merged([this.ended, counted])
-    this.last.delete(id)
-    this.busyOf.delete(id)
-    for (const ended of this.reads) ended.add(id)
+    const cumulative =
+      this.snapshots.get(id)?.filter(({ type }) => CUMULATIVE_TYPES.has(type)) ?? []
+    this.ended = mergeSnapshots([this.ended, cumulative])
+    this.snapshots.delete(id)
+    this.busySecondsByProcess.delete(id)
+    for (const exitedIds of this.reads) exitedIds.add(id)
   }
 
   private addBusiest(processes: readonly (readonly [string, MetricValues])[]): void {
-    let most = 0
+    let maxIncrease = 0
     for (const [id, metrics] of processes) {
       const seconds = metrics.find(({ name }) => name === BUSY_SECONDS)?.values[0]?.value ?? 0
-      const before = this.busyOf.get(id) ?? 0
-      most = Math.max(most, seconds - before)
-      this.busyOf.set(id, Math.max(seconds, before))
+      const before = this.busySecondsByProcess.get(id) ?? 0
+      maxIncrease = Math.max(maxIncrease, seconds - before)
+      this.busySecondsByProcess.set(id, Math.max(seconds, before))
     }
-    this.busySeconds += most
+    this.busySeconds += maxIncrease
   }
 }
 
-export async function valuesOf(registry: Registry): Promise<MetricValues> {
+export async function snapshotRegistry(registry: Registry): Promise<MetricValues> {
   // The library declares `type` as a number, but it is a string at run time.
   return (await registry.getMetricsAsJSON()) as unknown as MetricValues
 }
 
-function merged(processes: readonly MetricValues[]): MetricValues {
-  const metrics = grouped(processes.flat(), ({ name }) => name)
-  return Array.from(metrics, (same) => {
-    const [first] = same
+function mergeSnapshots(processes: readonly MetricValues[]): MetricValues {
+  const metrics = groupBy(processes.flat(), ({ name }) => name)
+  return Array.from(metrics, (group) => {
+    const [first] = group
     const aggregator = PER_PROCESS.has(first.name) ? 'max' : first.aggregator
-    const samples = same.flatMap(({ values }) => values)
-    const series = grouped(samples, ({ metricName, labels }) =>
+    const samples = group.flatMap(({ values }) => values)
+    const series = groupBy(samples, ({ metricName, labels }) =>
       JSON.stringify([metricName, labels]),
     )
-    return { ...first, values: series.map((one) => mergedSample(one, aggregator)) }
+    return {
+      ...first,
+      values: series.map((seriesSamples) => mergeSamples(seriesSamples, aggregator)),
+    }
   })
 }
 
 /** Merges the samples of one series, keeping the newest exemplar from any process. */
-function mergedSample(samples: readonly [Sample, ...Sample[]], aggregator: string): Sample {
+function mergeSamples(samples: readonly [Sample, ...Sample[]], aggregator: string): Sample {
   const [exemplar] = samples
     .flatMap((sample) => sample.exemplar ?? [])
     .toSorted((a, b) => b.timestamp - a.timestamp)
@@ -140,10 +144,13 @@ function mergedSample(samples: readonly [Sample, ...Sample[]], aggregator: strin
   return { ...samples[0], value: results[aggregator] ?? samples[0].value, exemplar }
 }
 
-function grouped<Item>(items: readonly Item[], keyOf: (item: Item) => string): [Item, ...Item[]][] {
+function groupBy<Item>(
+  items: readonly Item[],
+  getKey: (item: Item) => string,
+): [Item, ...Item[]][] {
   const groups = new Map<string, [Item, ...Item[]]>()
   for (const item of items) {
-    const key = keyOf(item)
+    const key = getKey(item)
     if (groups.get(key)?.push(item) === undefined) groups.set(key, [item])
   }
   return [...groups.values()]

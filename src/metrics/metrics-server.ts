@@ -4,7 +4,7 @@ import { localReply } from '../net/http/local-reply.ts'
 import type { Metrics } from './metrics.ts'
 
 /** Timeout for receiving a request's head, and again for its body. */
-const REQUEST_MS = 60_000
+const REQUEST_TIMEOUT_MS = 60_000
 
 /**
  * Creates the agent's metrics server, which serves Prometheus metrics, health checks and, on other
@@ -19,7 +19,7 @@ export function metricsServer(
     (await probeReply(request, request.url, { metrics, isReady: isReady() })) ??
     page?.respond(request) ??
     localReply(404)
-  return new LocalServer({ name: 'metrics', timeoutMs: REQUEST_MS, handler: { respond } })
+  return new LocalServer({ name: 'metrics', timeoutMs: REQUEST_TIMEOUT_MS, handler: { respond } })
 }
 
 /** Responds to a scrape or health check. Returns undefined for any other path. */

@@ -5,7 +5,7 @@ import { buildInfo } from '../build-info.ts'
 import { Counter } from './counter.ts'
 import { Family } from './family.ts'
 import { Histogram } from './histogram.ts'
-import { type MergedMetrics, type MetricValues, valuesOf } from './merged-metrics.ts'
+import { type MergedMetrics, type MetricValues, snapshotRegistry } from './merged-metrics.ts'
 import { type Exemplar, OPEN_METRICS_TYPE, openMetricsText } from './open-metrics.ts'
 
 interface Sample {
@@ -15,7 +15,7 @@ interface Sample {
   readonly exemplar?: object | undefined
 }
 
-interface MetricAbout {
+interface MetricDescriptor {
   readonly name: string
   readonly help: string
   readonly type: string
@@ -59,7 +59,7 @@ export class Metrics {
       () => [{ labels, value: 1 }],
       'first',
     )
-    this.counterOf(
+    this.counterFunc(
       'piko_event_loop_busy_seconds_total',
       'Time the event loop spent busy; its rate is 1 when the process is saturated.',
       () => performance.eventLoopUtilization().active / 1_000,
@@ -89,7 +89,7 @@ export class Metrics {
 
   /** Adds a counter of lost log lines, so that a full disk does not go unnoticed. */
   withLog(log: { readonly lostLines?: number }): this {
-    this.counterOf(
+    this.counterFunc(
       'piko_log_lines_lost_total',
       'Log lines that could not be written because the disk is full or the reader has stalled.',
       () => log.lostLines ?? 0,
@@ -122,16 +122,16 @@ export class Metrics {
   }
 
   /** Registers a counter whose value comes from `read` at scrape time. */
-  counterOf(name: string, help: string, read: () => number): void {
+  counterFunc(name: string, help: string, read: () => number): void {
     this.register({ name, help, type: 'counter' }, () => [{ labels: {}, value: read() }])
   }
 
   counterFamily(name: string, help: string, labelNames: readonly string[]): Family<Counter> {
-    return this.counterFamilyOf(name, help, { labelNames, make: () => new Counter() })
+    return this.customCounterFamily(name, help, { labelNames, make: () => new Counter() })
   }
 
   /** Registers a labeled counter whose members supply their own `value`. */
-  counterFamilyOf<Member extends { readonly value: number }>(
+  customCounterFamily<Member extends { readonly value: number }>(
     name: string,
     help: string,
     { labelNames, make }: { labelNames: readonly string[]; make: () => Member },
@@ -146,7 +146,9 @@ export class Metrics {
   ): Family<Histogram> {
     const family = new Family(labelNames, () => new Histogram(bounds))
     this.register({ name, help, type: 'histogram' }, () =>
-      Array.from(family.entries()).flatMap(({ labels, member }) => samples(name, labels, member)),
+      Array.from(family.entries()).flatMap(({ labels, member }) =>
+        toHistogramSamples(name, labels, member),
+      ),
     )
     return family
   }
@@ -188,7 +190,7 @@ export class Metrics {
 
   /** Returns a snapshot of this process's metrics, for another process to merge. */
   async values(): Promise<MetricValues> {
-    return valuesOf(this.registry)
+    return snapshotRegistry(this.registry)
   }
 
   /** Renders all metrics in the Prometheus text format. */
@@ -209,11 +211,11 @@ export class Metrics {
   }
 
   private register(
-    { name, help, type, aggregator = 'sum' }: MetricAbout,
+    { name, help, type, aggregator = 'sum' }: MetricDescriptor,
     read: () => readonly Sample[],
   ): void {
-    const about = { name, help, type, aggregator }
-    const metric = { ...about, get: () => ({ ...about, values: read() }) }
+    const descriptor = { name, help, type, aggregator }
+    const metric = { ...descriptor, get: () => ({ ...descriptor, values: read() }) }
     // The registry only uses `name` and `get`, but its type requires the library's metric classes.
     this.registry.registerMetric(metric as unknown as Metric)
   }
@@ -230,27 +232,32 @@ function processCollectors(): Metric[] {
 }
 
 /** Converts a histogram to the cumulative series that Prometheus expects. */
-function samples(
+function toHistogramSamples(
   name: string,
   labels: Readonly<Record<string, string>>,
   { bounds, counts, sum, exemplars }: Histogram,
 ): Sample[] {
-  let below = 0
+  let cumulativeCount = 0
   const buckets = Array.from(counts, (count, i) => {
-    below += count
+    cumulativeCount += count
     const le = bounds[i] ?? '+Inf'
-    const exemplar = exemplarOf(exemplars[i])
-    return { labels: { ...labels, le }, value: below, metricName: `${name}_bucket`, exemplar }
+    const exemplar = toPromExemplar(exemplars[i])
+    return {
+      labels: { ...labels, le },
+      value: cumulativeCount,
+      metricName: `${name}_bucket`,
+      exemplar,
+    }
   })
   return [
     ...buckets,
     { labels, value: sum, metricName: `${name}_sum` },
-    { labels, value: below, metricName: `${name}_count` },
+    { labels, value: cumulativeCount, metricName: `${name}_count` },
   ]
 }
 
 /** Converts an exemplar to prom-client's format. */
-function exemplarOf(exemplar: Exemplar | undefined): object | undefined {
+function toPromExemplar(exemplar: Exemplar | undefined): object | undefined {
   if (exemplar === undefined) return undefined
   const { traceId, value, timestampSeconds } = exemplar
   return { labelSet: { trace_id: traceId }, value, timestamp: timestampSeconds }

@@ -10,10 +10,10 @@ export interface Exemplar {
 
 /** The part of a prom-client metric that a scrape uses. */
 interface RegisteredMetric {
-  get(): Promise<ReadMetric> | ReadMetric
+  get(): Promise<MetricSnapshot> | MetricSnapshot
 }
 
-interface ReadMetric {
+interface MetricSnapshot {
   readonly name: string
   readonly help: string
   readonly type: string
@@ -35,9 +35,9 @@ export async function openMetricsText(registry: Registry): Promise<string> {
   copies.setContentType(OPEN_METRICS_TYPE)
   const registered = registry.getMetricsAsArray() as unknown as readonly RegisteredMetric[]
   for (const metric of registered) {
-    const read = await metric.get()
-    const name = read.type === 'counter' ? read.name.replace(TOTAL, '') : read.name
-    const copy = { ...read, name, get: () => ({ ...read, name }) }
+    const snapshot = await metric.get()
+    const name = snapshot.type === 'counter' ? snapshot.name.replace(TOTAL, '') : snapshot.name
+    const copy = { ...snapshot, name, get: () => ({ ...snapshot, name }) }
     copies.registerMetric(copy as unknown as Metric)
   }
   return copies.metrics()

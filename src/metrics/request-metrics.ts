@@ -31,7 +31,7 @@ interface Families {
 }
 
 /** The metrics for one combination of method and status. */
-interface Outcome {
+interface StatusMetrics {
   readonly requests: Counter
   readonly latency: Histogram
 }
@@ -56,10 +56,14 @@ export class RequestMetrics {
     const byStatus = [...scopeNames, 'status', 'method']
     const sizes = { labelNames: scopeNames, bounds: SIZE_BUCKETS }
     this.families = {
-      inFlight: metrics.gaugeFamily(`${prefix}_requests_in_flight`, 'Requests currently in flight.', {
-        labelNames: scopeNames,
-        make: () => new InFlight(),
-      }),
+      inFlight: metrics.gaugeFamily(
+        `${prefix}_requests_in_flight`,
+        'Requests currently in flight.',
+        {
+          labelNames: scopeNames,
+          make: () => new InFlight(),
+        },
+      ),
       requests: metrics.counterFamily(`${prefix}_requests_total`, 'Total requests.', byStatus),
       latency: metrics.histogramFamily(
         `${prefix}_request_latency_seconds`,
@@ -90,7 +94,7 @@ export class RequestCounters {
   private readonly families: Families
   private readonly labels: readonly string[]
   /** Nested by method and then status, so that a lookup allocates no key string. */
-  private readonly outcomes = new Map<string, Map<number, Outcome>>()
+  private readonly metricsByMethod = new Map<string, Map<number, StatusMetrics>>()
   private readonly inFlight: InFlight
   private readonly requestSize: Histogram
   private readonly responseSize: Histogram
@@ -113,7 +117,7 @@ export class RequestCounters {
   }
 
   finished(request: CountedRequest): void {
-    const { requests, latency } = this.outcome(request.method, request.status)
+    const { requests, latency } = this.getStatusMetrics(request.method, request.status)
     this.inFlight.value -= 1
     requests.inc()
     latency.observe(request.durationMs / 1_000, request.traceId)
@@ -123,22 +127,22 @@ export class RequestCounters {
 
   /** Yields the latency histogram of every method and status. */
   *latencies(): Generator<Histogram> {
-    for (const byStatus of this.outcomes.values()) {
+    for (const byStatus of this.metricsByMethod.values()) {
       for (const { latency } of byStatus.values()) yield latency
     }
   }
 
-  private outcome(method: string, status: number): Outcome {
+  private getStatusMetrics(method: string, status: number): StatusMetrics {
     const label = KNOWN_METHODS.has(method) ? method : OTHER_METHOD
-    let byStatus = this.outcomes.get(label)
-    if (byStatus === undefined) this.outcomes.set(label, (byStatus = new Map()))
-    let outcome = byStatus.get(status)
-    if (outcome === undefined) {
+    let byStatus = this.metricsByMethod.get(label)
+    if (byStatus === undefined) this.metricsByMethod.set(label, (byStatus = new Map()))
+    let statusMetrics = byStatus.get(status)
+    if (statusMetrics === undefined) {
       const labels = [...this.labels, String(status), label]
       const { requests, latency } = this.families
-      outcome = { requests: requests.with(...labels), latency: latency.with(...labels) }
-      byStatus.set(status, outcome)
+      statusMetrics = { requests: requests.with(...labels), latency: latency.with(...labels) }
+      byStatus.set(status, statusMetrics)
     }
-    return outcome
+    return statusMetrics
   }
 }

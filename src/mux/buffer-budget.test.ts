@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { World, zeros } from '../../test/support/yamux-world.ts'
-import { BufferBudget, CENSUS_MS } from './buffer-budget.ts'
+import { BufferBudget, THROTTLE_CACHE_MS } from './buffer-budget.ts'
 
 /** Creates a 1,000-byte budget on a fake clock, and records the names that it evicts. */
 function budgeted() {
@@ -13,8 +13,8 @@ function budgeted() {
       evicted.push(name)
       release()
     }
-    const release = budget.keep({ client, heldBytes, movedMs: performance.now(), evict })
-    vi.advanceTimersByTime(CENSUS_MS)
+    const release = budget.keep({ client, heldBytes, lastProgressMs: performance.now(), evict })
+    vi.advanceTimersByTime(THROTTLE_CACHE_MS)
     return release
   }
   return { budget, evicted, keep }
@@ -32,7 +32,7 @@ test('BufferBudget: evicts the longest-stalled stream of the client that holds t
 
 test('BufferBudget: above half of the budget, throttles a client that holds more than a quarter', () => {
   const { budget, keep } = budgeted()
-  const crowding = () => ['a', 'b', 'c'].filter((client) => budget.isCrowding(client))
+  const crowding = () => ['a', 'b', 'c'].filter((client) => budget.isThrottled(client))
   keep('', 'a', 251)
   keep('', 'b', 249)
   expect(crowding()).toEqual([])

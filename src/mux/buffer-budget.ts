@@ -1,21 +1,21 @@
 import { clientNetwork } from '../std/client-network.ts'
 import {
-  evictions,
-  GROWN_SHARE,
-  type HeldBudget,
-  type Holder,
-  type HolderSet,
-  holdingsByClient,
-} from '../std/held-budget.ts'
+  selectEvictions,
+  WINDOW_GROWTH_FRACTION,
+  type ReceiveBudget,
+  type BufferHolder,
+  type BufferHolderSet,
+  groupByClient,
+} from '../std/receive-budget.ts'
 
 /**
  * Once usage exceeds PRESSURE_FRACTION of the budget, clients above CLIENT_FRACTION are throttled.
  */
-const TIGHT_SHARE = 1 / 2
-const CLIENT_SHARE = 1 / 4
+const PRESSURE_FRACTION = 1 / 2
+const CLIENT_FRACTION = 1 / 4
 
 /** How long the set of throttled clients is cached, since computing it visits every stream. */
-export const CENSUS_MS = 100
+export const THROTTLE_CACHE_MS = 100
 
 /**
  * A node's memory budget for bytes that were received but not yet read:
@@ -26,70 +26,71 @@ export const CENSUS_MS = 100
  * The budget only decides who is throttled. The proxy's edge then delays that client's next
  * requests or stops reading its uploads.
  */
-export class BufferBudget implements HeldBudget, HolderSet {
+export class BufferBudget implements ReceiveBudget, BufferHolderSet {
   private readonly bytesMax: number
-  private readonly sets = new Set<HolderSet>()
-  private held = 0
-  private grown = 0
-  private crowding = new Set<string>()
-  private countedMs = Number.NEGATIVE_INFINITY
+  private readonly sets = new Set<BufferHolderSet>()
+  private usedBytes = 0
+  private windowGrowthBytes = 0
+  private throttledClients = new Set<string>()
+  private scannedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(bytesMax: number) {
     this.bytesMax = bytesMax
   }
 
   get heldBytes(): number {
-    return this.held
+    return this.usedBytes
   }
 
-  join(set: HolderSet): void {
+  join(set: BufferHolderSet): void {
     this.sets.add(set)
   }
 
-  leave(set: HolderSet): void {
+  leave(set: BufferHolderSet): void {
     this.sets.delete(set)
   }
 
   hold(byteCount: number, nowMs: number): void {
-    this.held += byteCount
-    if (byteCount <= 0 || this.held <= this.bytesMax) return
-    for (const holder of evictions(this, this.bytesMax, nowMs)) holder.evict('budget')
+    this.usedBytes += byteCount
+    if (byteCount <= 0 || this.usedBytes <= this.bytesMax) return
+    for (const holder of selectEvictions(this, this.bytesMax, nowMs)) holder.evict('budget')
   }
 
   /** Accounts for a holder outside any session. Call the returned function once to release it. */
-  keep(holder: Holder): () => void {
-    const { heldBytes, movedMs } = holder
+  keep(holder: BufferHolder): () => void {
+    const { heldBytes, lastProgressMs } = holder
     const set = { heldBytes, holders: () => [holder] }
     this.join(set)
-    this.hold(heldBytes, movedMs)
+    this.hold(heldBytes, lastProgressMs)
     return () => {
       this.leave(set)
-      this.hold(-heldBytes, movedMs)
+      this.hold(-heldBytes, lastProgressMs)
     }
   }
 
   grow(byteCount: number): boolean {
-    const isAfforded = this.held + this.grown + byteCount <= this.bytesMax * GROWN_SHARE
-    if (byteCount > 0 && !isAfforded) return false
-    this.grown += byteCount
+    const fits =
+      this.usedBytes + this.windowGrowthBytes + byteCount <= this.bytesMax * WINDOW_GROWTH_FRACTION
+    if (byteCount > 0 && !fits) return false
+    this.windowGrowthBytes += byteCount
     return true
   }
 
   /** Returns true if the client holds so many bytes that it must wait before adding more. */
-  isCrowding(client: string): boolean {
-    if (this.held <= this.bytesMax * TIGHT_SHARE) return false
+  isThrottled(client: string): boolean {
+    if (this.usedBytes <= this.bytesMax * PRESSURE_FRACTION) return false
     const nowMs = performance.now()
-    if (nowMs - this.countedMs >= CENSUS_MS) {
-      this.countedMs = nowMs
-      this.crowding = new Set()
-      for (const [name, { heldBytes }] of holdingsByClient(this.holders())) {
-        if (heldBytes > this.bytesMax * CLIENT_SHARE) this.crowding.add(name)
+    if (nowMs - this.scannedAtMs >= THROTTLE_CACHE_MS) {
+      this.scannedAtMs = nowMs
+      this.throttledClients = new Set()
+      for (const [name, { heldBytes }] of groupByClient(this.holders())) {
+        if (heldBytes > this.bytesMax * CLIENT_FRACTION) this.throttledClients.add(name)
       }
     }
-    return this.crowding.has(clientNetwork(client))
+    return this.throttledClients.has(clientNetwork(client))
   }
 
-  *holders(): Generator<Holder> {
+  *holders(): Generator<BufferHolder> {
     for (const set of this.sets) if (set.heldBytes > 0) yield* set.holders()
   }
 }

@@ -11,7 +11,7 @@ const BY_REFERENCE_BYTES = 16 * 1024
 /**
  * A smaller payload is appended to the previous frame if that is a data frame of the same stream.
  */
-const JOINED_BYTES = 256
+const COALESCE_BYTES_MAX = 256
 
 /** A batch this large is flushed early, so that the peer can start processing it. */
 const BATCH_BYTES_MAX = 256 * 1024
@@ -43,10 +43,10 @@ export class FrameBatch {
   private runStart = 0
   private runEnd = 0
   /** Offset of the last frame if it is entirely in the slab and can be extended, otherwise -1. */
-  private joinableAt = -1
+  private lastFrameOffset = -1
   /** Slabs that this batch has already filled. */
   private fullSlabs: Buffer[] = []
-  private pieces: Uint8Array[] = []
+  private buffers: Uint8Array[] = []
   /** Number of bytes not yet flushed. */
   byteLength = 0
   /** Total number of bytes flushed. */
@@ -59,8 +59,8 @@ export class FrameBatch {
 
   /** Appends a frame without a payload. `value` is its length field. */
   control(typeAndFlags: number, streamId: number, value: number): void {
-    const slab = this.slabWithRoom(HEADER_BYTES)
-    this.joinableAt = -1
+    const slab = this.ensureCapacity(HEADER_BYTES)
+    this.lastFrameOffset = -1
     writeHeader(slab, this.runEnd, typeAndFlags, streamId, value)
     this.runEnd += HEADER_BYTES
     this.byteLength += HEADER_BYTES
@@ -68,12 +68,18 @@ export class FrameBatch {
 
   /** Appends a frame with a payload. */
   data(typeAndFlags: number, streamId: number, payload: Uint8Array): void {
-    if (typeAndFlags === 0 && payload.length < JOINED_BYTES && this.join(streamId, payload)) return
+    if (
+      typeAndFlags === 0 &&
+      payload.length < COALESCE_BYTES_MAX &&
+      this.coalesce(streamId, payload)
+    )
+      return
     this.control(typeAndFlags, streamId, payload.length)
-    if (payload.length >= BY_REFERENCE_BYTES && !this.transport.overwrites) this.reference(payload)
+    if (payload.length >= BY_REFERENCE_BYTES && !this.transport.overwrites)
+      this.appendByReference(payload)
     else {
       // The payload of an RST is its reason.
-      if ((typeAndFlags & Flag.rst) === 0) this.joinableAt = this.runEnd - HEADER_BYTES
+      if ((typeAndFlags & Flag.rst) === 0) this.lastFrameOffset = this.runEnd - HEADER_BYTES
       this.copy(payload)
     }
     if (this.byteLength >= BATCH_BYTES_MAX) this.flush()
@@ -83,39 +89,46 @@ export class FrameBatch {
   flush(): void {
     if (this.slab === undefined) return
     this.closeRun()
-    const { pieces, byteLength, slab, fullSlabs } = this
+    const { buffers, byteLength, slab, fullSlabs } = this
     this.fullSlabs = []
-    this.pieces = []
+    this.buffers = []
     this.byteLength = 0
     this.sentBytes += byteLength
     this.slab = undefined
-    this.joinableAt = -1
-    this.transport.send(pieces, byteLength)
+    this.lastFrameOffset = -1
+    this.transport.send(buffers, byteLength)
     if (this.transport.bufferedBytes > 0) return
-    for (const full of fullSlabs) this.slabs.release(full)
+    for (const fullSlab of fullSlabs) this.slabs.release(fullSlab)
     this.slabs.release(slab)
   }
 
   /** Appends the payload to the last frame. Returns false if that frame cannot be extended. */
-  private join(streamId: number, payload: Uint8Array): boolean {
-    const { slab, joinableAt: at } = this
-    if (slab === undefined || at === -1 || this.runEnd + payload.length > slab.length) return false
-    if (readUint32(slab, at + 4) !== streamId) return false
-    writeHeader(slab, at, readUint32(slab, at), streamId, readUint32(slab, at + 8) + payload.length)
+  private coalesce(streamId: number, payload: Uint8Array): boolean {
+    const { slab, lastFrameOffset: offset } = this
+    if (slab === undefined || offset === -1 || this.runEnd + payload.length > slab.length)
+      return false
+    if (readUint32(slab, offset + 4) !== streamId) return false
+    writeHeader(
+      slab,
+      offset,
+      readUint32(slab, offset),
+      streamId,
+      readUint32(slab, offset + 8) + payload.length,
+    )
     this.copy(payload)
     return true
   }
 
-  private reference(payload: Uint8Array): void {
+  private appendByReference(payload: Uint8Array): void {
     this.closeRun()
-    this.pieces.push(payload)
+    this.buffers.push(payload)
     this.byteLength += payload.length
   }
 
   private copy(payload: Uint8Array): void {
     let offset = 0
     while (offset < payload.length) {
-      const slab = this.slabWithRoom(1)
+      const slab = this.ensureCapacity(1)
       const count = Math.min(payload.length - offset, slab.length - this.runEnd)
       slab.set(
         count === payload.length ? payload : payload.subarray(offset, offset + count),
@@ -128,9 +141,9 @@ export class FrameBatch {
   }
 
   /** Returns a slab with at least `byteCount` free bytes after the run. */
-  private slabWithRoom(byteCount: number): Buffer {
+  private ensureCapacity(byteCount: number): Buffer {
     const { slab } = this
-    if (slab !== undefined && this.runEnd + byteCount > slab.length) this.setAside(slab)
+    if (slab !== undefined && this.runEnd + byteCount > slab.length) this.finishSlab(slab)
     if (this.slab === undefined) {
       this.slab = this.slabs.take()
       this.runStart = HEADROOM_BYTES
@@ -143,8 +156,8 @@ export class FrameBatch {
    * Handles a full slab: flushes the batch if it is large enough, otherwise continues in a new
    * slab.
    */
-  private setAside(slab: Buffer): void {
-    this.joinableAt = -1
+  private finishSlab(slab: Buffer): void {
+    this.lastFrameOffset = -1
     if (this.byteLength >= BATCH_BYTES_MAX) return this.flush()
     this.closeRun()
     this.fullSlabs.push(slab)
@@ -153,7 +166,7 @@ export class FrameBatch {
 
   private closeRun(): void {
     if (this.slab === undefined || this.runStart === this.runEnd) return
-    this.pieces.push(this.slab.subarray(this.runStart, this.runEnd))
+    this.buffers.push(this.slab.subarray(this.runStart, this.runEnd))
     this.runStart = this.runEnd
   }
 }

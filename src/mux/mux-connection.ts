@@ -12,12 +12,12 @@ import { YoungGenerationGc } from '../net/loop/young-generation-gc.ts'
 import { SlabPool } from './slab-pool.ts'
 import { isFlood } from './transport.ts'
 import type { Transport, TransportHandler } from './transport.ts'
-import { TurnFlush } from '../net/loop/turn-flush.ts'
+import { BatchFlusher } from '../net/loop/batch-flusher.ts'
 
 /** Resources shared by all tunnels in a process. Each program creates one instance. */
 export class MuxShared {
   readonly slabs = new SlabPool()
-  readonly turn = new TurnFlush()
+  readonly turn = new BatchFlusher()
   readonly delayed = new DelayedFlush()
   readonly timer = new CoarseTimer()
   readonly youngGc: YoungGenerationGc
@@ -52,7 +52,7 @@ const CONGESTED_BYTES = 1024 * 1024
 /** Above this many unsent bytes, the peer is flooding or stalled, and the tunnel is closed. */
 const BUFFERED_BYTES_MAX = 16 * 1024 * 1024
 
-const CONTROL_NUMBERS_KEPT = 384
+const CONTROL_BUFFER_KEEP_MAX = 384
 
 /**
  * One tunnel: a yamux session over a transport. Frames are batched and sent at the end of the
@@ -81,10 +81,10 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   private controlsEnd = 0
   private isDelayed = false
   private onIdle: (() => void) | undefined
-  private flushing = false
+  private isFlushScheduled = false
   private congested = false
   /** Number of unsent bytes at the last tick during congestion, used to detect progress. */
-  private stuckBytes = 0
+  private lastBufferedBytes = 0
 
   constructor(
     transport: Transport,
@@ -140,7 +140,7 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
     controls[this.controlsEnd++] = typeAndFlags
     controls[this.controlsEnd++] = streamId
     controls[this.controlsEnd++] = value
-    if (typeAndFlags === TypeAndFlags.ack) this.delay()
+    if (typeAndFlags === TypeAndFlags.ack) this.scheduleDelayedFlush()
     else this.scheduleFlush()
   }
 
@@ -150,7 +150,7 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
     // The data frame type is 0, so the header's first word is just the flags.
     this.batch.data(flags, streamId, payload)
     this.scheduleFlush()
-    if (this.batch.byteLength + this.transport.bufferedBytes > CONGESTED_BYTES) this.congest()
+    if (this.batch.byteLength + this.transport.bufferedBytes > CONGESTED_BYTES) this.markCongested()
   }
 
   clockMs(): number {
@@ -201,8 +201,8 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   tick(nowMs: number): void {
     if (this.congested) {
       const { bufferedBytes } = this.transport
-      if (bufferedBytes < this.stuckBytes) this.session.setCongested(true)
-      this.stuckBytes = bufferedBytes
+      if (bufferedBytes < this.lastBufferedBytes) this.session.setCongested(true)
+      this.lastBufferedBytes = bufferedBytes
     }
     this.session.tick(nowMs)
     if (this.isUrgent) this.flush()
@@ -232,13 +232,13 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
 
   /** Sends the frames written during this event-loop iteration as one message. */
   flushTurn(): void {
-    this.flushing = false
+    this.isFlushScheduled = false
     if (this.isUrgent) this.flush()
-    else if (this.controlsEnd > 0) this.delay()
+    else if (this.controlsEnd > 0) this.scheduleDelayedFlush()
     if (this.onIdle !== undefined) this.checkIdle()
     const { bufferedBytes } = this.transport
     if (bufferedBytes === 0) this.drained()
-    else if (bufferedBytes > BUFFERED_BYTES_MAX) this.giveUp()
+    else if (bufferedBytes > BUFFERED_BYTES_MAX) this.closeStalled()
   }
 
   /** Sends all frames, including those that are not urgent. */
@@ -264,13 +264,13 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
       batch.control(controls[i] as number, controls[i + 1] as number, controls[i + 2] as number)
     }
     // Keep a small array allocated. Truncating it would free its memory on every request.
-    if (this.controlsEnd > CONTROL_NUMBERS_KEPT) controls.length = 0
+    if (this.controlsEnd > CONTROL_BUFFER_KEEP_MAX) controls.length = 0
     this.controlsEnd = 0
     if (this.isDelayed) this.runtime.delayed.delete(this)
     this.isDelayed = false
   }
 
-  private delay(): void {
+  private scheduleDelayedFlush(): void {
     if (this.isDelayed) return
     this.isDelayed = true
     this.runtime.delayed.add(this)
@@ -284,19 +284,19 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   }
 
   private scheduleFlush(): void {
-    if (this.flushing) return
-    this.flushing = true
+    if (this.isFlushScheduled) return
+    this.isFlushScheduled = true
     this.runtime.turn.add(this)
   }
 
-  private congest(): void {
+  private markCongested(): void {
     if (this.congested) return
     this.congested = true
-    this.stuckBytes = this.transport.bufferedBytes
+    this.lastBufferedBytes = this.transport.bufferedBytes
     this.session.setCongested(true)
   }
 
-  private giveUp(): void {
+  private closeStalled(): void {
     this.session.close(undefined, new YamuxError('peer-stalled'))
     this.transport.destroy()
   }

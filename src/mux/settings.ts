@@ -13,16 +13,16 @@ export const streamSection = section(
       max: 64 * 1024 * 1024,
       help:
         'Maximum flow-control window: how many unread bytes one stream may send to this ' +
-          'side. The window starts at 256KiB and grows as needed for the network link and the ' +
-          'reader’s speed.',
+        'side. The window starts at 256KiB and grows as needed for the network link and the ' +
+        'reader’s speed.',
     }),
     outageTimeoutMs: duration({
       default: formatDuration(OUTAGE_TIMEOUT_MS.default),
       max: formatDuration(OUTAGE_TIMEOUT_MS.max),
       help:
         'How long open streams survive when a tunnel, or a connection between nodes, stops ' +
-          'responding. New requests never wait for it. The lower of the two peers’ values ' +
-          'applies. 0 aborts the streams immediately.',
+        'responding. New requests never wait for it. The lower of the two peers’ values ' +
+        'applies. 0 aborts the streams immediately.',
     }),
   },
   { help: 'Tunnel streams. Each carries one request or connection.' },

@@ -21,23 +21,23 @@ export class ShortMessage implements StreamHandler {
   data(bytes: Uint8Array): void {
     if (this.text.length + bytes.length > this.bytesMax) {
       this.stream.reset()
-      return this.conclude(undefined)
+      return this.finish(undefined)
     }
     this.text += Buffer.from(bytes).toString('latin1')
     this.stream.consumed(bytes.length)
   }
 
   end(): void {
-    this.conclude(this.text)
+    this.finish(this.text)
   }
 
   drain(): void {}
 
   reset(): void {
-    this.conclude(undefined)
+    this.finish(undefined)
   }
 
-  private conclude(text: string | undefined): void {
+  private finish(text: string | undefined): void {
     if (this.isDone) return
     this.isDone = true
     this.done(text)

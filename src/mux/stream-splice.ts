@@ -30,9 +30,9 @@ export function spliceStreams(
 /**
  * Half-closes a stream and discards incoming data until the peer closes too. Then calls `onClosed`.
  */
-export function endAndDiscard(stream: Stream, over: () => void = () => {}): void {
+export function endAndDiscard(stream: Stream, onClosed: () => void = () => {}): void {
   const data = (bytes: Uint8Array): void => stream.consumed(bytes.length)
-  stream.attach({ data, end: over, drain() {}, reset: over })
+  stream.attach({ data, end: onClosed, drain() {}, reset: onClosed })
   stream.end()
 }
 
@@ -41,22 +41,22 @@ class StreamPipe {
   readonly source: Stream
   readonly target: Stream
   /** Bytes written while the target was full. The source gets credit for them when it drains. */
-  private owedBytes = 0
+  private uncreditedBytes = 0
 
   constructor(source: Stream, target: Stream) {
     this.source = source
     this.target = target
   }
 
-  carry(bytes: Uint8Array): void {
-    this.owedBytes += bytes.length
-    if (this.target.write(bytes)) this.repay()
+  forward(bytes: Uint8Array): void {
+    this.uncreditedBytes += bytes.length
+    if (this.target.write(bytes)) this.returnCredit()
   }
 
-  repay(): void {
-    const { owedBytes } = this
-    this.owedBytes = 0
-    if (owedBytes > 0) this.source.consumed(owedBytes)
+  returnCredit(): void {
+    const { uncreditedBytes } = this
+    this.uncreditedBytes = 0
+    if (uncreditedBytes > 0) this.source.consumed(uncreditedBytes)
   }
 }
 
@@ -65,31 +65,31 @@ class StreamPipe {
  * stream.
  */
 class SpliceEnd implements StreamHandler {
-  private readonly out: StreamPipe
-  private readonly back: StreamPipe
+  private readonly outbound: StreamPipe
+  private readonly inbound: StreamPipe
   /** Called when the stream has ended both directions. */
-  private readonly ended: () => void
+  private readonly onEnded: () => void
 
-  constructor(out: StreamPipe, back: StreamPipe, ended: () => void) {
-    this.out = out
-    this.back = back
-    this.ended = ended
+  constructor(outbound: StreamPipe, inbound: StreamPipe, onEnded: () => void) {
+    this.outbound = outbound
+    this.inbound = inbound
+    this.onEnded = onEnded
   }
 
   data(bytes: Uint8Array): void {
-    this.out.carry(bytes)
+    this.outbound.forward(bytes)
   }
 
   end(): void {
-    this.out.target.end()
+    this.outbound.target.end()
   }
 
   drain(): void {
-    this.back.repay()
+    this.inbound.returnCredit()
   }
 
   reset({ code, resetCode }: YamuxError): void {
-    if (code === 'ended') this.ended()
-    else this.out.target.reset(undefined, resetCode)
+    if (code === 'ended') this.onEnded()
+    else this.outbound.target.reset(undefined, resetCode)
   }
 }

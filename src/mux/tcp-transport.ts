@@ -1,5 +1,5 @@
 import { Socket } from 'node:net'
-import type { Dialled } from '../net/socket/socket-dialer.ts'
+import type { DialCallback } from '../net/socket/socket-dialer.ts'
 import type { Transport, TransportHandler } from './transport.ts'
 
 /** How long a closing connection may take to flush pending bytes. */
@@ -15,8 +15,8 @@ const LINGER_MS = 2_000
 export class TcpTransport implements Transport {
   readonly overwrites = false
   private socket: Socket | undefined
-  private waiting: Uint8Array[] = []
-  private waitingBytes = 0
+  private queue: Uint8Array[] = []
+  private queuedBytes = 0
   private cancelDial: (() => void) | undefined
   private handler: TransportHandler | undefined
   private failure: Error | undefined
@@ -26,27 +26,27 @@ export class TcpTransport implements Transport {
    * Takes a connected socket, or a function that dials one asynchronously. No data is delivered
    * before `start`.
    */
-  constructor(connection: Socket | ((done: Dialled) => () => void)) {
+  constructor(connection: Socket | ((done: DialCallback) => () => void)) {
     if (connection instanceof Socket) this.adopt(connection)
-    else this.cancelDial = connection((outcome) => this.dialled(outcome))
+    else this.cancelDial = connection((result) => this.onDialResult(result))
   }
 
   get bufferedBytes(): number {
-    return this.socket?.writableLength ?? this.waitingBytes
+    return this.socket?.writableLength ?? this.queuedBytes
   }
 
   start(handler: TransportHandler): void {
     this.handler = handler
-    if (this.socket !== undefined) this.deliver(this.socket, handler)
-    else if (this.isClosed) this.tellClosed()
+    if (this.socket !== undefined) this.attachHandler(this.socket, handler)
+    else if (this.isClosed) this.notifyClosed()
   }
 
-  send(pieces: readonly Uint8Array[]): void {
+  send(buffers: readonly Uint8Array[]): void {
     const { socket } = this
-    if (socket === undefined) return this.wait(pieces)
-    if (pieces.length > 1) socket.cork()
-    for (const piece of pieces) socket.write(piece)
-    if (pieces.length > 1) socket.uncork()
+    if (socket === undefined) return this.enqueue(buffers)
+    if (buffers.length > 1) socket.cork()
+    for (const buffer of buffers) socket.write(buffer)
+    if (buffers.length > 1) socket.uncork()
   }
 
   close(): void {
@@ -60,17 +60,17 @@ export class TcpTransport implements Transport {
 
   destroy(): void {
     if (this.socket !== undefined) this.socket.destroy()
-    else this.neverConnected(undefined)
+    else this.closeUnconnected(undefined)
   }
 
-  private dialled(outcome: Socket | Error): void {
+  private onDialResult(result: Socket | Error): void {
     this.cancelDial = undefined
-    if (!(outcome instanceof Socket)) return this.neverConnected(outcome)
-    this.adopt(outcome)
-    if (this.handler !== undefined) this.deliver(outcome, this.handler)
-    if (this.waitingBytes === 0) return
-    this.waitingBytes = 0
-    this.send(this.waiting.splice(0))
+    if (!(result instanceof Socket)) return this.closeUnconnected(result)
+    this.adopt(result)
+    if (this.handler !== undefined) this.attachHandler(result, this.handler)
+    if (this.queuedBytes === 0) return
+    this.queuedBytes = 0
+    this.send(this.queue.splice(0))
     this.drained()
   }
 
@@ -82,7 +82,7 @@ export class TcpTransport implements Transport {
     })
   }
 
-  private deliver(socket: Socket, handler: TransportHandler): void {
+  private attachHandler(socket: Socket, handler: TransportHandler): void {
     socket.on('data', (chunk: Buffer) => handler.bytes(chunk))
     socket.on('drain', () => this.drained())
     socket.on('end', () => socket.destroy())
@@ -91,26 +91,26 @@ export class TcpTransport implements Transport {
     socket.resume()
   }
 
-  private wait(pieces: readonly Uint8Array[]): void {
+  private enqueue(buffers: readonly Uint8Array[]): void {
     if (this.isClosed) return
-    for (const piece of pieces) {
-      this.waiting.push(piece)
-      this.waitingBytes += piece.length
+    for (const buffer of buffers) {
+      this.queue.push(buffer)
+      this.queuedBytes += buffer.length
     }
   }
 
-  private neverConnected(failure: Error | undefined): void {
+  private closeUnconnected(failure: Error | undefined): void {
     if (this.isClosed) return
     this.isClosed = true
     this.cancelDial?.()
     this.failure = failure
-    this.waiting = []
-    this.waitingBytes = 0
-    if (this.handler !== undefined) this.tellClosed()
+    this.queue = []
+    this.queuedBytes = 0
+    if (this.handler !== undefined) this.notifyClosed()
   }
 
   /** Reports the close asynchronously, like a socket's 'close' event. */
-  private tellClosed(): void {
+  private notifyClosed(): void {
     process.nextTick(() => this.handler?.transportClosed(this.failure))
   }
 

@@ -24,7 +24,7 @@ export interface Transport {
    * Sends the buffers in order as one message. The transport may use the HEADROOM_BYTES that
    * precede the first buffer in memory. It owns the buffers until `bufferedBytes` is 0.
    */
-  send(pieces: readonly Uint8Array[], byteLength: number): void
+  send(buffers: readonly Uint8Array[], byteLength: number): void
 
   /** Closes once all bytes are sent, then calls `transportClosed`. */
   close(): void

@@ -9,7 +9,7 @@ import { clientTlsSection } from './tls/settings.ts'
  * Settings for connecting to a Piko port. `retryHelp` is a sentence about retries that is appended
  * to the timeout's help text.
  */
-export function connectFields(again: string) {
+export function connectFields(retryHelp: string) {
   return {
     ...orFile(
       'token',
@@ -24,14 +24,14 @@ export function connectFields(again: string) {
     timeoutMs: duration({
       default: '30s',
       required: true,
-      help: `Timeout for each connection attempt. ${again}`,
+      help: `Timeout for each connection attempt. ${retryHelp}`,
     }),
     proxyUrl: url({
       ifEmpty: 'harmless',
       help:
         'HTTP or HTTPS proxy to tunnel through with CONNECT, such as ' +
-          'http://user:password@proxy:3128. Defaults to the HTTPS_PROXY (for https URLs), ' +
-          'HTTP_PROXY or ALL_PROXY environment variable. Hosts in NO_PROXY bypass the proxy.',
+        'http://user:password@proxy:3128. Defaults to the HTTPS_PROXY (for https URLs), ' +
+        'HTTP_PROXY or ALL_PROXY environment variable. Hosts in NO_PROXY bypass the proxy.',
     }),
     tls: clientTlsSection('Piko'),
   }
@@ -50,7 +50,7 @@ export function endpointIdField(help: string) {
 /**
  * Reports the endpoint IDs in the list setting `at` that are too long once the tenant ID is added.
  */
-export function* longEndpointIds(
+export function* validateEndpointIdLengths(
   at: string,
   items: readonly { readonly endpointId: string }[],
   tenantId: string,

@@ -14,6 +14,6 @@ export function endpointIdError(id: string, tenantId: string): string | undefine
   // A route key consists of the tenant ID, a separator and the endpoint ID.
   const bytesMax = ROUTE_KEY_BYTES_MAX - (tenantId === '' ? 0 : Buffer.byteLength(tenantId) + 1)
   if (Buffer.byteLength(id) <= bytesMax) return undefined
-  const whose = tenantId === '' ? '' : `, the limit for tenant ${tenantId}`
-  return `endpoint id is longer than ${bytesMax} bytes${whose}`
+  const tenantSuffix = tenantId === '' ? '' : `, the limit for tenant ${tenantId}`
+  return `endpoint id is longer than ${bytesMax} bytes${tenantSuffix}`
 }

@@ -23,5 +23,5 @@ test('labelList: rejects labels that nodes would not accept', () => {
   expect(() => labels('--labels', `a=${'x'.repeat(65)}`)).toThrow('labels is not a label')
   expect(() => labels('--labels', 'a=1,b=2,a=3')).toThrow('labels have a twice')
   const many = Array.from({ length: 17 }, (_, i) => `l${i}=x`).join(',')
-  expect(() => labels('--labels', many)).toThrow('labels are more than 16')
+  expect(() => labels('--labels', many)).toThrow('at most 16')
 })

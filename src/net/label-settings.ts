@@ -4,7 +4,7 @@ import {
   LABEL_KEY,
   LABELS_MAX,
 } from '../protocol/agent-announcement.ts'
-import { defineField, type Kind } from '../config/schema/field.ts'
+import { defineField, type FieldKind } from '../config/schema/field.ts'
 import { list, type List } from '../config/schema/section.ts'
 
 /** A listener label, such as `version=canary`. */
@@ -16,7 +16,7 @@ interface LabelListOptions {
   readonly required?: boolean
 }
 
-const LABEL: Kind<Label> = {
+const LABEL: FieldKind<Label> = {
   type: 'label',
   allowed:
     'name=value; names have up to 32 lower-case letters, digits and _.-, ' +
@@ -26,7 +26,9 @@ const LABEL: Kind<Label> = {
   parse(text, name) {
     const at = text.indexOf('=')
     const label = [text.slice(0, at), text.slice(at + 1)] as const
-    return at > 0 && isLabel(...label) ? { value: label } : { refused: `${name} is not a valid label` }
+    return at > 0 && isLabel(...label)
+      ? { value: label }
+      : { refused: `${name} is not a valid label` }
   },
   format: ([name, value]) => (name === '' ? '' : `${name}=${value}`),
 }
@@ -42,8 +44,8 @@ export function labelList(options: LabelListOptions): List<Label> {
     check(labels) {
       if (labels.length > LABELS_MAX) return `at most ${LABELS_MAX} labels are allowed`
       const names = labels.map(([name]) => name)
-      const twice = names.find((name, i) => names.indexOf(name) !== i)
-      return twice === undefined ? undefined : `duplicate label ${twice}`
+      const duplicate = names.find((name, i) => names.indexOf(name) !== i)
+      return duplicate === undefined ? undefined : `duplicate label ${duplicate}`
     },
   })
 }

@@ -18,12 +18,12 @@ export const NO_AFFINITY: AffinityMode = { kind: 'none', name: '' }
 export const AFFINITY_MODES = 'none, client, header:<name>, cookie:<name>, mcp'
 
 /** Header and cookie names are tokens (RFC 9110 §5.6.2, RFC 6265 §4.1.1). */
-const NAMED = /^(header|cookie):([\w!#$%&'*+.^`|~-]{1,64})$/
+const NAMED_MODE = /^(header|cookie):([\w!#$%&'*+.^`|~-]{1,64})$/
 
 /** Returns undefined if `text` is not a valid affinity mode. */
 export function parseAffinityMode(text: string): AffinityMode | undefined {
   if (text === 'none' || text === 'client' || text === 'mcp') return { kind: text, name: '' }
-  const [, kind, name = ''] = NAMED.exec(text) ?? []
+  const [, kind, name = ''] = NAMED_MODE.exec(text) ?? []
   if (kind === 'header') return { kind, name: name.toLowerCase() }
   return kind === 'cookie' ? { kind, name } : undefined
 }

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { NO_AFFINITY } from './affinity-mode.ts'
 import {
-  AGENT_FIELD_CHARACTERS_MAX,
+  AGENT_HEADER_CHARACTERS_MAX,
   UNANNOUNCED,
   parseAgent,
   serializeAgent,
@@ -55,7 +55,7 @@ test('serializeAgent: preserves the ID and features whatever the name is', () =>
   fc.assert(
     fc.property(agents, (agent) => {
       const field = serializeAgent(agent)['x-piko-agent'] as string
-      expect(field.length).toBeLessThanOrEqual(AGENT_FIELD_CHARACTERS_MAX)
+      expect(field.length).toBeLessThanOrEqual(AGENT_HEADER_CHARACTERS_MAX)
       expect(parseAgent(field)).toMatchObject({
         listenerId: agent.listenerId,
         features: agent.features,
@@ -120,7 +120,7 @@ test.each([
 
 test('parseAgent: accepts 1024 characters and rejects 1025', () => {
   const padding = (length: number): string => `${FIELD}, pad="${'x'.repeat(length)}"`
-  const room = AGENT_FIELD_CHARACTERS_MAX - padding(0).length
+  const room = AGENT_HEADER_CHARACTERS_MAX - padding(0).length
   expect(parseAgent(padding(room))).toEqual(AGENT)
   expect(parseAgent(padding(room + 1))).toEqual({ error: 'longer than 1024 characters' })
 })

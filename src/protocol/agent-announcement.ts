@@ -2,16 +2,21 @@ import { formatAffinityMode, NO_AFFINITY, parseAffinityMode } from './affinity-m
 import type { AffinityMode } from './affinity-mode.ts'
 import { FEATURE_NAME, NO_FEATURES } from './features.ts'
 import type { AgentFeature, Features } from './features.ts'
-import { AGENT_FIELD, LABELS_FIELD } from './header-fields.ts'
-import { DEFAULT_SHARE, isPriority, isWeight, type ListenerShare } from './listener-share.ts'
+import { AGENT_HEADER, LABELS_HEADER } from './piko-headers.ts'
+import {
+  DEFAULT_BALANCING,
+  isPriority,
+  isWeight,
+  type ListenerBalancing,
+} from './listener-balancing.ts'
 import { Token, parseDictionary, serializeDictionary } from './structured-dictionary.ts'
 import type { BareItem, Member } from './structured-dictionary.ts'
 
 /** Maximum length of `x-piko-agent`. The header is ASCII, so this is also its size in bytes. */
-export const AGENT_FIELD_CHARACTERS_MAX = 1024
+export const AGENT_HEADER_CHARACTERS_MAX = 1024
 
 /** Enough for the maximum number of labels, where one character may take nine when encoded. */
-const LABELS_FIELD_CHARACTERS_MAX = 10_000
+const LABELS_HEADER_CHARACTERS_MAX = 10_000
 
 export const LABELS_MAX = 16
 export const LABEL_KEY = /^[a-z][a-z0-9_.-]{0,31}$/
@@ -27,7 +32,7 @@ const LISTENER_ID = /^[0-9a-f]{32}$/
 const CONTROL_CHARACTERS = /\p{Cc}/gu
 
 /** The metadata that an agent or SDK program sends when it opens a tunnel for a listener. */
-export interface AgentAnnouncement extends ListenerShare {
+export interface AgentAnnouncement extends ListenerBalancing {
   /**
    * Identifies the listener across its tunnels and reconnects: 32 hexadecimal digits. Empty if the
    * agent did not announce it.
@@ -60,7 +65,7 @@ export const UNANNOUNCED: AgentAnnouncement = {
   features: NO_FEATURES,
   labels: new Map(),
   affinity: NO_AFFINITY,
-  ...DEFAULT_SHARE,
+  ...DEFAULT_BALANCING,
 }
 
 /**
@@ -68,18 +73,19 @@ export const UNANNOUNCED: AgentAnnouncement = {
  * header, which 0.2.0 nodes ignore. A name that does not fit is omitted.
  */
 export function serializeAgent(agent: AgentAnnouncement): Readonly<Record<string, string>> {
-  const whole = fieldText(agent)
-  if (isFit(whole)) return { [AGENT_FIELD]: whole }
-  const rest = { ...agent, labels: NO_LABELS }
-  const text = [rest, { ...rest, name: '' }].map(fieldText).find(isFit) ?? ''
-  if (agent.labels.size === 0) return { [AGENT_FIELD]: text }
+  const full = formatAgentHeader(agent)
+  if (fitsInHeader(full)) return { [AGENT_HEADER]: full }
+  const withoutLabels = { ...agent, labels: NO_LABELS }
+  const text =
+    [withoutLabels, { ...withoutLabels, name: '' }].map(formatAgentHeader).find(fitsInHeader) ?? ''
+  if (agent.labels.size === 0) return { [AGENT_HEADER]: text }
   const labels = serializeDictionary([['labels', { value: true, parameters: agent.labels }]])
-  return { [AGENT_FIELD]: text, [LABELS_FIELD]: labels }
+  return { [AGENT_HEADER]: text, [LABELS_HEADER]: labels }
 }
 
 const NO_LABELS: ReadonlyMap<string, string> = new Map()
 
-function fieldText({
+function formatAgentHeader({
   listenerId,
   features,
   labels,
@@ -87,28 +93,28 @@ function fieldText({
   weight,
   priority,
   timeoutMs,
-  ...texts
+  ...strings
 }: AgentAnnouncement): string {
   const members: [string, Member['value'], ReadonlyMap<string, string>?][] = [
     ['id', listenerId],
-    ['name', texts.name.replaceAll(CONTROL_CHARACTERS, '').slice(0, NAME_CHARACTERS_MAX)],
-    ['version', texts.version],
-    ['platform', texts.platform],
+    ['name', strings.name.replaceAll(CONTROL_CHARACTERS, '').slice(0, NAME_CHARACTERS_MAX)],
+    ['version', strings.version],
+    ['platform', strings.platform],
     ['features', Array.from(features, (name) => new Token(name))],
   ]
   if (affinity.kind !== 'none') members.push(['affinity', formatAffinityMode(affinity)])
-  if (weight !== DEFAULT_SHARE.weight) members.push(['weight', weight])
-  if (priority !== DEFAULT_SHARE.priority) members.push(['priority', priority])
+  if (weight !== DEFAULT_BALANCING.weight) members.push(['weight', weight])
+  if (priority !== DEFAULT_BALANCING.priority) members.push(['priority', priority])
   if (timeoutMs !== undefined) members.push(['timeout', Math.ceil(timeoutMs)])
   if (labels.size > 0) members.push(['labels', true, labels])
-  const told = members.filter(([, value]) => value !== '')
+  const nonEmpty = members.filter(([, value]) => value !== '')
   return serializeDictionary(
-    told.map(([key, value, parameters = NO_LABELS]) => [key, { value, parameters }]),
+    nonEmpty.map(([key, value, parameters = NO_LABELS]) => [key, { value, parameters }]),
   )
 }
 
-function isFit(text: string): boolean {
-  return text.length <= AGENT_FIELD_CHARACTERS_MAX
+function fitsInHeader(text: string): boolean {
+  return text.length <= AGENT_HEADER_CHARACTERS_MAX
 }
 
 /**
@@ -116,23 +122,24 @@ function isFit(text: string): boolean {
  * ignored entirely. Unknown dictionary members are skipped.
  */
 export function parseAgent(
-  field: string,
-  labelsField = '',
+  header: string,
+  labelsHeader = '',
 ): AgentAnnouncement | { readonly error: string } {
-  if (labelsField.length > LABELS_FIELD_CHARACTERS_MAX) return { error: 'labels is too long' }
-  if (!isFit(field)) return { error: `longer than ${AGENT_FIELD_CHARACTERS_MAX} characters` }
-  const members = parseDictionary(labelsField === '' ? field : `${field}, ${labelsField}`)
+  if (labelsHeader.length > LABELS_HEADER_CHARACTERS_MAX) return { error: 'labels is too long' }
+  if (!fitsInHeader(header))
+    return { error: `longer than ${AGENT_HEADER_CHARACTERS_MAX} characters` }
+  const members = parseDictionary(labelsHeader === '' ? header : `${header}, ${labelsHeader}`)
   if (members === undefined) return { error: 'not a structured dictionary' }
   const agent = {
-    listenerId: textOf(members.get('id'), (text) => LISTENER_ID.test(text)),
-    name: textOf(members.get('name'), isShort(NAME_CHARACTERS_MAX)),
-    version: textOf(members.get('version'), isShort(WORD_CHARACTERS_MAX)),
-    platform: textOf(members.get('platform'), isShort(WORD_CHARACTERS_MAX)),
-    features: featuresOf(members.get('features')),
-    labels: labelsOf(members.get('labels')),
-    affinity: affinityOf(members.get('affinity')),
-    weight: numberOf(members.get('weight'), isWeight, DEFAULT_SHARE.weight),
-    priority: numberOf(members.get('priority'), isPriority, DEFAULT_SHARE.priority),
+    listenerId: readString(members.get('id'), (text) => LISTENER_ID.test(text)),
+    name: readString(members.get('name'), printableWithin(NAME_CHARACTERS_MAX)),
+    version: readString(members.get('version'), printableWithin(WORD_CHARACTERS_MAX)),
+    platform: readString(members.get('platform'), printableWithin(WORD_CHARACTERS_MAX)),
+    features: readFeatures(members.get('features')),
+    labels: readLabels(members.get('labels')),
+    affinity: readAffinity(members.get('affinity')),
+    weight: readNumber(members.get('weight'), isWeight, DEFAULT_BALANCING.weight),
+    priority: readNumber(members.get('priority'), isPriority, DEFAULT_BALANCING.priority),
   }
   const malformed = Object.entries(agent).find(([, value]) => value === undefined)?.[0]
   if (malformed !== undefined)
@@ -143,12 +150,12 @@ export function parseAgent(
 
 const MEMBER_NAMES: Readonly<Record<string, string>> = { listenerId: 'id' }
 
-function isShort(charactersMax: number): (text: string) => boolean {
+function printableWithin(charactersMax: number): (text: string) => boolean {
   return (text) => text.length <= charactersMax && text.search(CONTROL_CHARACTERS) === -1
 }
 
 /** Returns '' if the member is missing, and undefined if it is malformed. */
-function textOf(
+function readString(
   member: Member | undefined,
   isValid: (text: string) => boolean,
 ): string | undefined {
@@ -157,7 +164,7 @@ function textOf(
   return typeof value === 'string' && isValid(value) ? value : undefined
 }
 
-function featuresOf(member: Member | undefined): Features<AgentFeature> | undefined {
+function readFeatures(member: Member | undefined): Features<AgentFeature> | undefined {
   if (member === undefined) return NO_FEATURES
   const { value } = member
   if (!Array.isArray(value) || value.length > FEATURES_MAX) return undefined
@@ -165,23 +172,23 @@ function featuresOf(member: Member | undefined): Features<AgentFeature> | undefi
   return names.every((name) => FEATURE_NAME.test(name)) ? new Set(names) : undefined
 }
 
-function numberOf(
+function readNumber(
   member: Member | undefined,
   isValid: (value: unknown) => value is number,
-  missing: number,
+  fallback: number,
 ): number | undefined {
-  if (member === undefined) return missing
+  if (member === undefined) return fallback
   return isValid(member.value) ? member.value : undefined
 }
 
-function affinityOf(member: Member | undefined): AffinityMode | undefined {
+function readAffinity(member: Member | undefined): AffinityMode | undefined {
   if (member === undefined) return NO_AFFINITY
   if (typeof member.value !== 'string') return undefined
   // Ignore modes added by later versions.
   return parseAffinityMode(member.value) ?? NO_AFFINITY
 }
 
-function labelsOf(member: Member | undefined): ReadonlyMap<string, string> | undefined {
+function readLabels(member: Member | undefined): ReadonlyMap<string, string> | undefined {
   if (member === undefined) return NO_LABELS
   if (member.value !== true || member.parameters.size > LABELS_MAX) return undefined
   const labels = new Map<string, string>()
@@ -194,5 +201,7 @@ function labelsOf(member: Member | undefined): ReadonlyMap<string, string> | und
 
 /** Returns true if nodes accept the label. */
 export function isLabel(key: string, value: BareItem): value is string {
-  return LABEL_KEY.test(key) && typeof value === 'string' && isShort(LABEL_CHARACTERS_MAX)(value)
+  return (
+    LABEL_KEY.test(key) && typeof value === 'string' && printableWithin(LABEL_CHARACTERS_MAX)(value)
+  )
 }

@@ -23,19 +23,19 @@ export interface EnrollmentProof {
 }
 
 /** Builds the string that an agent signs with Ed25519. None of the parts contains a line break. */
-export function signedText({ challenge, name, machine = '' }: EnrollmentProof): string {
+export function buildSignedMessage({ challenge, name, machine = '' }: EnrollmentProof): string {
   return `piko-enroll-v1\n${challenge}\n${name}\n${machine}`
 }
 
 /**
  * The 409 error for a key pair already enrolled under another name. Agents parse the name from it.
  */
-export function enrolledAsText(name: string): string {
+export function formatEnrolledAs(name: string): string {
   return `this key pair is enrolled as ${name}`
 }
 
 /** Extracts the name from a message that contains `formatEnrolledAs`'s output, if it does. */
-export function enrolledNameIn(message: string): string | undefined {
+export function parseEnrolledAs(message: string): string | undefined {
   const name = /\bthis key pair is enrolled as ([a-z\d-]+)/.exec(message)?.[1]
   return name !== undefined && isAgentName(name) ? name : undefined
 }
@@ -43,8 +43,8 @@ export function enrolledNameIn(message: string): string | undefined {
 /**
  * Prefixes of two 403 errors. They are stable across releases, because `piko doctor` matches them.
  */
-export const WAITING_TEXT = 'the agent waits for the approval of an operator'
-export const REMOVED_TEXT = 'an operator has removed the agent'
+export const PENDING_APPROVAL_MESSAGE = 'the agent waits for the approval of an operator'
+export const AGENT_REMOVED_MESSAGE = 'an operator has removed the agent'
 
 export const AGENT_NAME_RULE =
   'up to 63 lower-case letters, digits and single hyphens, with no hyphen at either end'

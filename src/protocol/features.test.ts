@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { AGENT_FEATURES, FEATURE_NAME, NODE_FEATURES } from './features.ts'
-import { NODE_FEATURES_VALUE, nodeFeatures } from './node-announcement.ts'
+import { NODE_FEATURES_VALUE, parseNodeFeatures } from './node-announcement.ts'
 
 const NAMES = Object.keys(NODE_FEATURES)
 
@@ -9,16 +9,16 @@ test.each([...Object.keys(AGENT_FEATURES), ...NAMES])('features: %s is a valid n
 })
 
 test('parseNodeFeatures: parses the features that a node announces', () => {
-  expect([...nodeFeatures(NODE_FEATURES_VALUE)]).toEqual(NAMES)
+  expect([...parseNodeFeatures(NODE_FEATURES_VALUE)]).toEqual(NAMES)
 })
 
 test.each([undefined, ['avoid-node'], '"avoid-node"', `avoid-node, x="${'x'.repeat(1024)}"`])(
   'parseNodeFeatures: a missing, malformed or oversized header yields no features: %s',
   (field) => {
-    expect(nodeFeatures(field).size).toBe(0)
+    expect(parseNodeFeatures(field).size).toBe(0)
   },
 )
 
 test('parseNodeFeatures: accepts features from later versions that have parameters', () => {
-  expect([...nodeFeatures('avoid-node, flies;height=3')]).toEqual(['avoid-node', 'flies'])
+  expect([...parseNodeFeatures('avoid-node, flies;height=3')]).toEqual(['avoid-node', 'flies'])
 })

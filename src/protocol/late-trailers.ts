@@ -15,24 +15,27 @@ export const HAS_TRAILERS = 'x-piko-trailers'
 /** In a request: the response may use HAS_TRAILERS. */
 const TAKES_TRAILERS = 'x-piko-takes-trailers'
 
-const BOTH = `${TAKES_TRAILERS}, ${HAS_TRAILERS}`
-const TAKES = `Connection: ${TAKES_TRAILERS}\r\n`
-const HAS_AND_TAKES = `Connection: ${BOTH}\r\n`
-const OPTIONS_LINE = new RegExp(`^(?:${TAKES}|${HAS_AND_TAKES})`, 'm')
+const BOTH_OPTIONS = `${TAKES_TRAILERS}, ${HAS_TRAILERS}`
+const TAKES_LINE = `Connection: ${TAKES_TRAILERS}\r\n`
+const HAS_AND_TAKES_LINE = `Connection: ${BOTH_OPTIONS}\r\n`
+const OPTIONS_LINE = new RegExp(`^(?:${TAKES_LINE}|${HAS_AND_TAKES_LINE})`, 'm')
 
 /** Adds the markers to an HTTP/2 client's request head, for an upstream with `late-trailers`. */
 export function withLateTrailers(head: string, hasTrailers: boolean): string {
   const lineEnd = head.indexOf('\r\n') + 2
-  return head.slice(0, lineEnd) + (hasTrailers ? HAS_AND_TAKES : TAKES) + head.slice(lineEnd)
+  return (
+    head.slice(0, lineEnd) + (hasTrailers ? HAS_AND_TAKES_LINE : TAKES_LINE) + head.slice(lineEnd)
+  )
 }
 
 /** Removes the header that `withLateTrailers` added, and returns which markers it contained. */
-export function takeLateTrailers(fields: string[]): 'none' | 'takes' | 'has-and-takes' {
-  for (let i = 0; i < fields.length; i += 2) {
-    const value = fields[i + 1]
-    if (fields[i] !== 'Connection' || (value !== TAKES_TRAILERS && value !== BOTH)) continue
-    fields.splice(i, 2)
-    return value === BOTH ? 'has-and-takes' : 'takes'
+export function takeLateTrailers(headers: string[]): 'none' | 'takes' | 'has-and-takes' {
+  for (let i = 0; i < headers.length; i += 2) {
+    const value = headers[i + 1]
+    if (headers[i] !== 'Connection' || (value !== TAKES_TRAILERS && value !== BOTH_OPTIONS))
+      continue
+    headers.splice(i, 2)
+    return value === BOTH_OPTIONS ? 'has-and-takes' : 'takes'
   }
   return 'none'
 }
@@ -43,6 +46,7 @@ export function takeLateTrailers(fields: string[]): 'none' | 'takes' | 'has-and-
  */
 export function withoutLateTrailers(head: string): { head: string; bodyBytes: number } {
   const [line] = OPTIONS_LINE.exec(head) ?? []
-  const length = line === HAS_AND_TAKES ? /^content-length: (\d+)\r$/im.exec(head)?.[1] : undefined
+  const length =
+    line === HAS_AND_TAKES_LINE ? /^content-length: (\d+)\r$/im.exec(head)?.[1] : undefined
   return { head: head.replace(OPTIONS_LINE, ''), bodyBytes: Number(length ?? Infinity) }
 }

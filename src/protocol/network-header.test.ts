@@ -1,12 +1,12 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import {
-  asciiJson,
+  toAsciiJson,
   decodeNetworkHeader,
   encodeNetworkHeader,
   parseNetworkAnswer,
-  parseNetworkQuestion,
-  QUESTION_SERVICES_MAX,
+  parseNetworkQuery,
+  QUERY_SERVICES_MAX,
   ROOT_CAS_CHARACTERS_MAX,
 } from './network-header.ts'
 
@@ -14,7 +14,7 @@ const DEFINITION = { key: 'k', id: 'api', target: 'a.test:443', protocol: 'https
 
 const decode = (bytes) =>
   decodeNetworkHeader(bytes, (all, start, end) => String.fromCharCode(...all.subarray(start, end)))
-const lineOf = (change) => `=request k ${asciiJson({ ...DEFINITION, ...change })}\n`
+const lineOf = (change) => `=request k ${toAsciiJson({ ...DEFINITION, ...change })}\n`
 
 test('network header: round-trips any name and the largest CA bundle once the line is complete', () => {
   const rootCas = `${'A'.repeat(63)}\n`.repeat(ROOT_CAS_CHARACTERS_MAX / 64)
@@ -44,9 +44,9 @@ test.each([
 
 test('network query: limits the number of services', () => {
   const question = (count) =>
-    asciiJson({ wantsList: true, services: Array.from({ length: count }, () => DEFINITION) })
-  expect(parseNetworkQuestion(question(QUESTION_SERVICES_MAX))).toBeDefined()
-  expect(parseNetworkQuestion(question(QUESTION_SERVICES_MAX + 1))).toBeUndefined()
+    toAsciiJson({ wantsList: true, services: Array.from({ length: count }, () => DEFINITION) })
+  expect(parseNetworkQuery(question(QUERY_SERVICES_MAX))).toBeDefined()
+  expect(parseNetworkQuery(question(QUERY_SERVICES_MAX + 1))).toBeUndefined()
 })
 
 test.each(['', '{}', '{"causes":[1]}', '{"causes":[],"allow":[{}]}'])(

@@ -1,4 +1,4 @@
-import { isObject, jsonOf, shaped } from '../std/shape.ts'
+import { isObject, tryParseJson, shapeValidator } from '../std/shape.ts'
 import { decodeTargetHeader, type TargetHeader } from './target-header.ts'
 import { parseTarget } from './target.ts'
 
@@ -21,7 +21,7 @@ export interface ServiceDefinition {
 }
 
 /** A node's status query to a network's agent, for its allowlist and its services' reachability. */
-export interface NetworkQuestion {
+export interface NetworkQuery {
   readonly wantsList: boolean
   readonly services: readonly ServiceDefinition[]
 }
@@ -58,22 +58,22 @@ export type NetworkHeader =
 
 export const DEFINITION_RENEW_MS = 60_000
 /** How long the agent caches a definition that no stream refers to. */
-export const DEFINITION_KEEP_MS = 10 * DEFINITION_RENEW_MS
+export const DEFINITION_TTL_MS = 10 * DEFINITION_RENEW_MS
 
 export const ROOT_CAS_CHARACTERS_MAX = 16_384
 /** Leaves room for JSON escapes. */
 const LINE_BYTES_MAX = 2 * ROOT_CAS_CHARACTERS_MAX
-export const QUESTION_SERVICES_MAX = 50
-export const QUESTION_BYTES_MAX = (QUESTION_SERVICES_MAX + 1) * LINE_BYTES_MAX
+export const QUERY_SERVICES_MAX = 50
+export const QUERY_BYTES_MAX = (QUERY_SERVICES_MAX + 1) * LINE_BYTES_MAX
 export const ANSWER_BYTES_MAX = 128 * 1024
 /** The agent answers a query within this time, even if a target has not responded yet. */
-export const ANSWER_MS = 700
+export const ANSWER_TIMEOUT_MS = 700
 
-const MARK = 0x3d
+const EQUALS_SIGN = 0x3d
 const LINE_FEED = 10
 const LINE = /^=(request|connection|release) ([\w-]{1,64})(?: (.+))?$/
 
-export function asciiJson(value: object): string {
+export function toAsciiJson(value: object): string {
   return JSON.stringify(value).replaceAll(
     /[^ -~]/g,
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
@@ -86,12 +86,12 @@ export function encodeNetworkHeader(
   const words: string[] = [header.kind]
   if (header.kind !== 'question') {
     words.push(header.key)
-    if (header.definition !== undefined) words.push(asciiJson(header.definition))
+    if (header.definition !== undefined) words.push(toAsciiJson(header.definition))
   }
   return Uint8Array.from(`=${words.join(' ')}\n`, (character) => character.charCodeAt(0))
 }
 
-export type NetworkHeaderProgress =
+export type NetworkHeaderResult =
   | { readonly kind: 'more' }
   | { readonly kind: 'header'; readonly header: NetworkHeader; readonly byteLength: number }
   | { readonly kind: 'violation' }
@@ -100,10 +100,12 @@ export type NetworkHeaderProgress =
 export function decodeNetworkHeader(
   bytes: Uint8Array,
   decodeLatin1: (bytes: Uint8Array, start: number, end: number) => string,
-): NetworkHeaderProgress {
-  if (bytes[0] !== MARK) {
-    const read = decodeTargetHeader(bytes)
-    return read.kind === 'header' ? { ...read, header: { kind: 'target', ...read.header } } : read
+): NetworkHeaderResult {
+  if (bytes[0] !== EQUALS_SIGN) {
+    const result = decodeTargetHeader(bytes)
+    return result.kind === 'header'
+      ? { ...result, header: { kind: 'target', ...result.header } }
+      : result
   }
   const end = bytes.indexOf(LINE_FEED)
   if ((end < 0 ? bytes.length : end) >= LINE_BYTES_MAX) return { kind: 'violation' }
@@ -119,11 +121,11 @@ function parseLine(line: string): NetworkHeader | undefined {
   if (key === undefined) return undefined
   const kind = word as 'request' | 'connection' | 'release'
   if (json === undefined) return { kind, key }
-  const definition = definitionOf(jsonOf(json))
+  const definition = parseDefinition(tryParseJson(json))
   return definition?.key === key ? { kind, key, definition } : undefined
 }
 
-const definitionShape = shaped({
+const definitionShape = shapeValidator({
   key: 'text',
   id: 'text',
   target: 'text',
@@ -137,31 +139,33 @@ const definitionShape = shaped({
 /** Restricted to visible ASCII, because the host is written into request headers. */
 const HOST = /^[!-~]{1,300}$/
 
-function definitionOf(value: unknown): ServiceDefinition | undefined {
+function parseDefinition(value: unknown): ServiceDefinition | undefined {
   const definition = definitionShape(value)
   if (definition === undefined || parseTarget(definition.target) === undefined) return undefined
   const { host, serverName = host } = definition
   return HOST.test(host) && HOST.test(serverName) ? definition : undefined
 }
 
-const questionShape = shaped({ wantsList: 'boolean', services: 'list' })
+const queryShape = shapeValidator({ wantsList: 'boolean', services: 'list' })
 
 /** Returns undefined if the query is malformed. */
-export function parseNetworkQuestion(text: string): NetworkQuestion | undefined {
-  const question = questionShape(jsonOf(text))
-  if (question === undefined || question.services.length > QUESTION_SERVICES_MAX) return undefined
-  const services = question.services.map(definitionOf)
-  return services.every((one) => one !== undefined) ? { ...question, services } : undefined
+export function parseNetworkQuery(text: string): NetworkQuery | undefined {
+  const query = queryShape(tryParseJson(text))
+  if (query === undefined || query.services.length > QUERY_SERVICES_MAX) return undefined
+  const services = query.services.map(parseDefinition)
+  return services.every((item) => item !== undefined) ? { ...query, services } : undefined
 }
 
 /** Returns undefined if the answer is malformed. */
 export function parseNetworkAnswer(text: string): NetworkAnswer | undefined {
-  const answer = jsonOf(text)
+  const answer = tryParseJson(text)
   if (!isObject(answer)) return undefined
   const { allow, causes } = answer
-  return isTexts(causes) && (allow === undefined || isTexts(allow)) ? { allow, causes } : undefined
+  return isStringArray(causes) && (allow === undefined || isStringArray(allow))
+    ? { allow, causes }
+    : undefined
 }
 
-function isTexts(value: unknown): value is readonly string[] {
-  return Array.isArray(value) && value.every((one) => typeof one === 'string')
+function isStringArray(value: unknown): value is readonly string[] {
+  return Array.isArray(value) && value.every((item) => typeof item === 'string')
 }

@@ -1,18 +1,18 @@
-import { NO_FEATURES, OWN_NODE_FEATURES } from './features.ts'
+import { NO_FEATURES, LOCAL_NODE_FEATURES } from './features.ts'
 import type { Features, NodeFeature } from './features.ts'
 import { parseDictionary } from './structured-dictionary.ts'
 
 /** Longer headers are ignored. */
-const FIELD_CHARACTERS_MAX = 1024
+const HEADER_CHARACTERS_MAX = 1024
 
-export const NODE_FEATURES_VALUE = OWN_NODE_FEATURES.join(', ')
+export const NODE_FEATURES_VALUE = LOCAL_NODE_FEATURES.join(', ')
 
 /**
  * Parses `x-piko-features`. Returns no features if the header is missing, too long or malformed.
  */
-export function nodeFeatures(field: unknown): Features<NodeFeature> {
-  if (typeof field !== 'string' || field.length > FIELD_CHARACTERS_MAX) return NO_FEATURES
-  const members = parseDictionary(field) ?? new Map()
+export function parseNodeFeatures(header: unknown): Features<NodeFeature> {
+  if (typeof header !== 'string' || header.length > HEADER_CHARACTERS_MAX) return NO_FEATURES
+  const members = parseDictionary(header) ?? new Map()
   return new Set(members.keys())
 }
 
@@ -20,7 +20,7 @@ export function nodeFeatures(field: unknown): Features<NodeFeature> {
  * How many feature names fit in the first gossip value (256 bytes at most). The rest go under a
  * second key.
  */
-const FIRST_VALUE_NAMES = OWN_NODE_FEATURES.indexOf('votes') + 1
+const FIRST_VALUE_NAME_COUNT = LOCAL_NODE_FEATURES.indexOf('votes') + 1
 
 /**
  * The gossip entries that announce this node's features (cluster/node.ts), in publishing order.
@@ -28,6 +28,6 @@ const FIRST_VALUE_NAMES = OWN_NODE_FEATURES.indexOf('votes') + 1
  * mistakes this node for an older one.
  */
 export const GOSSIPED_FEATURES: readonly (readonly [key: string, value: string])[] = [
-  ['later_features', OWN_NODE_FEATURES.slice(FIRST_VALUE_NAMES).join(' ')],
-  ['features', OWN_NODE_FEATURES.slice(0, FIRST_VALUE_NAMES).join(' ')],
+  ['later_features', LOCAL_NODE_FEATURES.slice(FIRST_VALUE_NAME_COUNT).join(' ')],
+  ['features', LOCAL_NODE_FEATURES.slice(0, FIRST_VALUE_NAME_COUNT).join(' ')],
 ]

@@ -1,27 +1,27 @@
 /** Maximum length of an encoded notice. Longer headers are ignored. */
-const FIELD_CHARACTERS_MAX = 1024
+const HEADER_CHARACTERS_MAX = 1024
 
 /** Control characters are stripped, because the notice is logged. */
 const CONTROL_CHARACTERS = /\p{Cc}/gu
 const LONE_SURROGATES = /\p{Cs}/gu
-const NOT_PLAIN = /[^ -$&-~]/gu
+const NEEDS_ENCODING = /[^ -$&-~]/gu
 
 /** Percent-encodes a notice as a header value, truncated to the length limit. */
 export function serializeNotice(text: string): string {
-  let field = ''
+  let header = ''
   for (const character of text.replaceAll(LONE_SURROGATES, '\ufffd')) {
-    const encoded = character.replace(NOT_PLAIN, encodeURIComponent)
-    if (field.length + encoded.length > FIELD_CHARACTERS_MAX) break
-    field += encoded
+    const encoded = character.replace(NEEDS_ENCODING, encodeURIComponent)
+    if (header.length + encoded.length > HEADER_CHARACTERS_MAX) break
+    header += encoded
   }
-  return field
+  return header
 }
 
 /** Decodes a notice header. Returns undefined if it is missing, malformed, empty or too long. */
-export function parseNotice(field: unknown): string | undefined {
-  if (typeof field !== 'string' || field.length > FIELD_CHARACTERS_MAX) return undefined
+export function parseNotice(header: unknown): string | undefined {
+  if (typeof header !== 'string' || header.length > HEADER_CHARACTERS_MAX) return undefined
   try {
-    const text = decodeURIComponent(field).replaceAll(CONTROL_CHARACTERS, '').trim()
+    const text = decodeURIComponent(header).replaceAll(CONTROL_CHARACTERS, '').trim()
     return text === '' ? undefined : text
   } catch {
     return undefined

@@ -10,17 +10,17 @@ const REASON_CHARACTERS_MAX = 255
 const NOT_PRINTABLE = /[^ -~]/g
 
 /** Makes a reason safe for a header value: printable ASCII of limited length. */
-export function plainReason(text: string): string {
+export function sanitizeReason(text: string): string {
   return text.replace(NOT_PRINTABLE, '?').slice(0, REASON_CHARACTERS_MAX).trim()
 }
 
 export function serializeFailure({ cause, reason }: ServiceFailure): string {
-  return `${cause}; ${plainReason(reason)}`
+  return `${cause}; ${sanitizeReason(reason)}`
 }
 
 /** Parses `x-piko-failure`. Returns undefined if it is missing or malformed. */
-export function parseFailure(field: string | undefined): ServiceFailure | undefined {
-  const [, word, reason = ''] = /^(\w+); (.*)$/.exec(field ?? '') ?? []
-  const cause = SERVICE_FAILURES.find((known) => known === word)
-  return cause === undefined ? undefined : { cause, reason: plainReason(reason) }
+export function parseFailure(header: string | undefined): ServiceFailure | undefined {
+  const [, causeName, reason = ''] = /^(\w+); (.*)$/.exec(header ?? '') ?? []
+  const cause = SERVICE_FAILURES.find((candidate) => candidate === causeName)
+  return cause === undefined ? undefined : { cause, reason: sanitizeReason(reason) }
 }

@@ -43,7 +43,7 @@ class MalformedError extends Error {}
 
 class DictionaryParser {
   private readonly text: string
-  private at = 0
+  private position = 0
 
   constructor(text: string) {
     this.text = text
@@ -61,56 +61,56 @@ class DictionaryParser {
   private dictionary(): Dictionary {
     const members = new Map<string, Member>()
     this.skip(' ')
-    while (this.at < this.text.length) {
+    while (this.position < this.text.length) {
       // A repeated key replaces the earlier member and its position (RFC 9651 §4.2.2).
       const key = this.key()
       members.delete(key)
       members.set(key, this.member())
       this.skip(' \t')
-      if (this.at === this.text.length) break
+      if (this.position === this.text.length) break
       this.expect(',')
       this.skip(' \t')
-      if (this.at === this.text.length) throw new MalformedError()
+      if (this.position === this.text.length) throw new MalformedError()
     }
     return members
   }
 
   private member(): Member {
-    const value = this.takes('=') ? this.listOrItem() : true
+    const value = this.consume('=') ? this.listOrItem() : true
     return { value, parameters: this.parameters() }
   }
 
   private listOrItem(): Member['value'] {
-    return this.takes('(') ? this.innerList() : this.bareItem()
+    return this.consume('(') ? this.innerList() : this.bareItem()
   }
 
   private innerList(): readonly BareItem[] {
     const items: BareItem[] = []
     for (;;) {
       this.skip(' ')
-      if (this.takes(')')) return items
+      if (this.consume(')')) return items
       items.push(this.bareItem())
       this.parameters()
-      const next = this.text[this.at]
+      const next = this.text[this.position]
       if (next !== ' ' && next !== ')') throw new MalformedError()
     }
   }
 
   private parameters(): ReadonlyMap<string, BareItem> {
     const parameters = new Map<string, BareItem>()
-    while (this.takes(';')) {
+    while (this.consume(';')) {
       this.skip(' ')
       const key = this.key()
       parameters.delete(key)
-      parameters.set(key, this.takes('=') ? this.bareItem() : true)
+      parameters.set(key, this.consume('=') ? this.bareItem() : true)
     }
     return parameters
   }
 
   private bareItem(): BareItem {
-    const first = this.text[this.at] ?? ''
+    const first = this.text[this.position] ?? ''
     if (first === '"') return this.match(STRING).slice(1, -1).replaceAll(/\\(.)/g, '$1')
-    if (first === '%') return decoded(this.match(DISPLAY_STRING).slice(2, -1))
+    if (first === '%') return decodeDisplayString(this.match(DISPLAY_STRING).slice(2, -1))
     if (first === '?') return this.match(BOOLEAN) === '?1'
     if (/[-\d]/.test(first)) return Number(this.match(INTEGER)) || 0
     return new Token(this.match(TOKEN))
@@ -121,31 +121,34 @@ class DictionaryParser {
   }
 
   private match(pattern: RegExp): string {
-    pattern.lastIndex = this.at
-    const found = pattern.exec(this.text)?.[0]
-    if (found === undefined) throw new MalformedError()
-    this.at += found.length
-    return found
+    pattern.lastIndex = this.position
+    const matched = pattern.exec(this.text)?.[0]
+    if (matched === undefined) throw new MalformedError()
+    this.position += matched.length
+    return matched
   }
 
-  private takes(character: string): boolean {
-    if (this.text[this.at] !== character) return false
-    this.at += 1
+  private consume(character: string): boolean {
+    if (this.text[this.position] !== character) return false
+    this.position += 1
     return true
   }
 
   private expect(character: string): void {
-    if (!this.takes(character)) throw new MalformedError()
+    if (!this.consume(character)) throw new MalformedError()
   }
 
   private skip(characters: string): void {
-    while (this.at < this.text.length && characters.includes(this.text[this.at] as string)) {
-      this.at += 1
+    while (
+      this.position < this.text.length &&
+      characters.includes(this.text[this.position] as string)
+    ) {
+      this.position += 1
     }
   }
 }
 
-function decoded(text: string): string {
+function decodeDisplayString(text: string): string {
   try {
     return decodeURIComponent(text)
   } catch {
@@ -159,33 +162,33 @@ function decoded(text: string): string {
  */
 export function serializeDictionary(members: Iterable<readonly [string, Member]>): string {
   return Array.from(members, ([key, { value, parameters }]) => {
-    return key + withEquals(value) + parametersText(parameters)
+    return key + formatValueSuffix(value) + formatParameters(parameters)
   }).join(', ')
 }
 
-function parametersText(parameters: ReadonlyMap<string, BareItem>): string {
-  return Array.from(parameters, ([key, value]) => `;${key}${withEquals(value)}`).join('')
+function formatParameters(parameters: ReadonlyMap<string, BareItem>): string {
+  return Array.from(parameters, ([key, value]) => `;${key}${formatValueSuffix(value)}`).join('')
 }
 
 /** Formats `=value`, which is omitted for `true` (RFC 9651 §4.1.2). */
-function withEquals(value: Member['value']): string {
+function formatValueSuffix(value: Member['value']): string {
   if (value === true) return ''
-  return `=${isList(value) ? `(${value.map(itemText).join(' ')})` : itemText(value)}`
+  return `=${isList(value) ? `(${value.map(formatItem).join(' ')})` : formatItem(value)}`
 }
 
 function isList(value: Member['value']): value is readonly BareItem[] {
   return Array.isArray(value)
 }
 
-function itemText(item: BareItem): string {
+function formatItem(item: BareItem): string {
   if (item instanceof Token) return item.text
   if (typeof item === 'boolean') return item ? '?1' : '?0'
   if (typeof item === 'number') return String(item)
   if (/^[ -~]*$/.test(item)) return `"${item.replaceAll(/["\\]/g, String.raw`\$&`)}"`
-  return `%"${displayText(item)}"`
+  return `%"${encodeDisplayString(item)}"`
 }
 
-function displayText(item: string): string {
+function encodeDisplayString(item: string): string {
   const escaped = encodeURIComponent(item.replaceAll(/\p{Surrogate}/gu, '\u{FFFD}'))
   return escaped.replaceAll(/%[0-9A-F]{2}/g, (octet) => octet.toLowerCase())
 }

@@ -26,18 +26,18 @@ export function encodeTargetHeader({ target, caller }: TargetHeader): Uint8Array
   return Uint8Array.from(line, (character) => character.charCodeAt(0))
 }
 
-export type TargetHeaderProgress =
+export type TargetHeaderResult =
   | { readonly kind: 'more' }
   | { readonly kind: 'header'; readonly header: TargetHeader; readonly byteLength: number }
   | { readonly kind: 'violation' }
 
 /** Decodes the header at the start of `bytes`. */
-export function decodeTargetHeader(bytes: Uint8Array): TargetHeaderProgress {
+export function decodeTargetHeader(bytes: Uint8Array): TargetHeaderResult {
   const end = bytes.subarray(0, TARGET_HEADER_BYTES_MAX).indexOf(LINE_FEED)
   if (end < 0) return { kind: bytes.length < TARGET_HEADER_BYTES_MAX ? 'more' : 'violation' }
   const line = String.fromCharCode(...bytes.subarray(0, end))
-  const [, written = '', caller] = /^([!-~]+) ([ -~]*)$/.exec(line) ?? []
-  const target = parseTarget(written)
+  const [, rawTarget = '', caller] = /^([!-~]+) ([ -~]*)$/.exec(line) ?? []
+  const target = parseTarget(rawTarget)
   if (target === undefined) return { kind: 'violation' }
   const header = { target, caller: parseNotice(caller) ?? '' }
   return { kind: 'header', header, byteLength: end + 1 }

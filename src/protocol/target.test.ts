@@ -22,6 +22,9 @@ test.each(
   expect(parseTarget(`${host}:80`)).toBeUndefined()
 })
 
-test.each(['db', 'db:', 'db:0', 'db:65536', 'db:80\n'])('parseTarget: rejects %j, which has no valid port', (text) => {
-  expect(parseTarget(text)).toBeUndefined()
-})
+test.each(['db', 'db:', 'db:0', 'db:65536', 'db:80\n'])(
+  'parseTarget: rejects %j, which has no valid port',
+  (text) => {
+    expect(parseTarget(text)).toBeUndefined()
+  },
+)

@@ -1,6 +1,6 @@
 import { type HostPort, parseHostPort } from '../std/host-port.ts'
 import { isHostOrWildcard } from '../std/host-name.ts'
-import { ipBytes, ipText } from '../std/ip-address.ts'
+import { parseIp, formatIp } from '../std/ip-address.ts'
 
 /** Accepted target formats, for help and error messages. */
 export const TARGET_FORMS = 'host:port, such as 10.0.0.7:5432, [fd00::7]:5432 or db.corp:5432'
@@ -17,11 +17,11 @@ const ENDS_IN_NUMBER = /(?:^|\.)(?:\d+|0x[0-9a-f]*)$/
  *     DB.corp.:5432 ─▶ db.corp:5432        [::ffff:10.0.0.7]:22 ─▶ 10.0.0.7:22
  */
 export function parseTarget(text: string): HostPort | undefined {
-  const written = parseHostPort(text)
-  if (written === undefined || written.port === 0) return undefined
-  const address = ipBytes(written.host)
-  const host = address === undefined ? parseTargetName(written.host) : ipText(address)
-  return host === undefined ? undefined : { host, port: written.port }
+  const parsed = parseHostPort(text)
+  if (parsed === undefined || parsed.port === 0) return undefined
+  const address = parseIp(parsed.host)
+  const host = address === undefined ? parseTargetName(parsed.host) : formatIp(address)
+  return host === undefined ? undefined : { host, port: parsed.port }
 }
 
 /**

@@ -21,9 +21,9 @@ export const RENEWAL_BYTES_MAX = 16_384
 export const RENEWAL_PAUSE_MS = 100
 
 /** Parses RENEW_IN_HEADER. Returns infinity if it is missing or malformed. */
-export function parseRenewIn(field: unknown): number {
-  const isValid = typeof field === 'string' && /^\d{1,15}$/.test(field)
-  return isValid ? Number(field) : Number.POSITIVE_INFINITY
+export function parseRenewIn(header: unknown): number {
+  const isValid = typeof header === 'string' && /^\d{1,15}$/.test(header)
+  return isValid ? Number(header) : Number.POSITIVE_INFINITY
 }
 
 export function serializeRenewalAnswer(answer: RenewalAnswer): string {

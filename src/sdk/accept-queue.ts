@@ -1,7 +1,7 @@
 import type { PikoError } from './connect/piko-error.ts'
 
 /** A queued item, which is destroyed if it is never accepted. */
-interface Waiting {
+interface Destroyable {
   destroy(): void
 }
 
@@ -12,7 +12,7 @@ interface Reader<T> {
 }
 
 /** Matches a typical operating system's listen backlog. */
-const WAITING_MAX = 1_024
+const BACKLOG_MAX = 1_024
 
 /**
  * A listener's accept backlog. Holds either connections that the application has not accepted yet
@@ -20,45 +20,46 @@ const WAITING_MAX = 1_024
  *
  *     push ──▶ [ backlog ] ──▶ iterate, takeAll        beyond BACKLOG_MAX: destroyed
  */
-export class AcceptQueue<T extends Waiting> {
-  private readonly waiting: T[] = []
+export class AcceptQueue<T extends Destroyable> {
+  private readonly backlog: T[] = []
   private readonly readers: Reader<T>[] = []
-  private iterators = 0
-  private end: { readonly reason: PikoError | undefined } | undefined
+  private iteratorCount = 0
+  private closeState: { readonly reason: PikoError | undefined } | undefined
 
   /** Number of queued items. */
   get size(): number {
-    return this.waiting.length
+    return this.backlog.length
   }
 
   /** True while a loop is iterating over the queue. That loop will see the close reason. */
   get isIterated(): boolean {
-    return this.iterators > 0
+    return this.iteratorCount > 0
   }
 
   push(item: T): void {
     const reader = this.readers.shift()
     if (reader !== undefined) reader.resolve({ done: false, value: item })
-    else if (this.end === undefined && this.waiting.length < WAITING_MAX) this.waiting.push(item)
+    else if (this.closeState === undefined && this.backlog.length < BACKLOG_MAX)
+      this.backlog.push(item)
     else item.destroy()
   }
 
   /** Removes an item that closed while it was queued. */
   remove(item: T): void {
-    const index = this.waiting.indexOf(item)
-    if (index >= 0) this.waiting.splice(index, 1)
+    const index = this.backlog.indexOf(item)
+    if (index >= 0) this.backlog.splice(index, 1)
   }
 
   /** Removes and returns all queued items. */
   takeAll(): T[] {
-    return this.waiting.splice(0)
+    return this.backlog.splice(0)
   }
 
   /** Destroys the queued items and ends all iterators, with `reason` as their error if given. */
   close(reason?: PikoError): void {
-    this.end ??= { reason }
-    for (const item of this.waiting.splice(0)) item.destroy()
-    this.endReaders(this.end.reason)
+    this.closeState ??= { reason }
+    for (const item of this.backlog.splice(0)) item.destroy()
+    this.endReaders(this.closeState.reason)
   }
 
   /** Rejects the readers that are currently waiting. */
@@ -70,16 +71,16 @@ export class AcceptQueue<T extends Waiting> {
    * Returns an iterator. Each `next()` first calls `getError`, and throws its result if there is
    * one.
    */
-  iterate(obstacle: () => PikoError | undefined): AsyncIterator<T, undefined> {
-    this.iterators += 1
+  iterate(getError: () => PikoError | undefined): AsyncIterator<T, undefined> {
+    this.iteratorCount += 1
     let isOpen = true
     const finish = (): void => {
-      if (isOpen) this.iterators -= 1
+      if (isOpen) this.iteratorCount -= 1
       isOpen = false
     }
     return {
       next: async () => {
-        const failure = obstacle()
+        const failure = getError()
         if (failure !== undefined) throw failure
         return this.next()
       },
@@ -91,10 +92,10 @@ export class AcceptQueue<T extends Waiting> {
   }
 
   private async next(): Promise<IteratorResult<T, undefined>> {
-    const value = this.waiting.shift()
+    const value = this.backlog.shift()
     if (value !== undefined) return { done: false, value }
-    if (this.end?.reason !== undefined) throw this.end.reason
-    if (this.end !== undefined) return { done: true, value: undefined }
+    if (this.closeState?.reason !== undefined) throw this.closeState.reason
+    if (this.closeState !== undefined) return { done: true, value: undefined }
     return new Promise((resolve, reject) => {
       this.readers.push({ resolve, reject })
     })

@@ -28,7 +28,7 @@ export class Connection extends StreamDuplex {
    * connection it is the node's address, because the tunnel does not carry the client's.
    */
   remoteAddress: string | undefined
-  private request: ClientAddressReader | undefined
+  private addressReader: ClientAddressReader | undefined
 
   /** @internal */
   constructor(stream: Stream, options: ConnectionOptions) {
@@ -37,9 +37,9 @@ export class Connection extends StreamDuplex {
     this.id = options.id
     this.remoteAddress = options.tunnelPeer
     // Any bytes that arrive before the confirmation are a request head written by the node.
-    if (options.awaitsConfirmation) this.request = new ClientAddressReader()
+    if (options.awaitsConfirmation) this.addressReader = new ClientAddressReader()
     setImmediate(() => {
-      if (stream.receivedBytes === 0) this.request = undefined
+      if (stream.receivedBytes === 0) this.addressReader = undefined
       stream.confirm()
     })
     // An unhandled 'error' would crash the process, and any client can abort its connection.
@@ -53,14 +53,14 @@ export class Connection extends StreamDuplex {
   }
 
   protected override received(bytes: Uint8Array): void {
-    if (this.request !== undefined) this.readAddress(this.request, bytes)
+    if (this.addressReader !== undefined) this.readAddress(this.addressReader, bytes)
     super.received(bytes)
   }
 
-  private readAddress(request: ClientAddressReader, bytes: Uint8Array): void {
-    request.push(bytes)
-    if (!request.isDone) return
-    this.remoteAddress = request.address ?? this.remoteAddress
-    this.request = undefined
+  private readAddress(addressReader: ClientAddressReader, bytes: Uint8Array): void {
+    addressReader.push(bytes)
+    if (!addressReader.isDone) return
+    this.remoteAddress = addressReader.address ?? this.remoteAddress
+    this.addressReader = undefined
   }
 }

@@ -1,4 +1,4 @@
-import { HALF_CLOSE_FIELD, TARGET_FIELD } from '../protocol/header-fields.ts'
+import { HALF_CLOSE_HEADER, TARGET_HEADER } from '../protocol/piko-headers.ts'
 import { parseTarget, TARGET_FORMS } from '../protocol/target.ts'
 import { formatHostPort, type HostPort } from '../std/host-port.ts'
 import { WebSocketStream } from '../websocket/tcp-stream.ts'
@@ -22,27 +22,30 @@ export interface DialPlan extends ConnectTarget {
  * PikoError.
  */
 export async function dialStream(
-  { url, endpointId, target, ...way }: DialPlan,
+  { url, endpointId, target, ...connectOptions }: DialPlan,
   signal: AbortSignal,
 ): Promise<WebSocketStream> {
   let halfCloses = false
-  let answeredTarget: unknown
-  const asked = target && formatHostPort(target)
-  const transport = await connect(dialUrl(url, endpointId), way, {
+  let echoedTarget: unknown
+  const requestedTarget = target && formatHostPort(target)
+  const transport = await connect(dialUrl(url, endpointId), connectOptions, {
     signal,
-    fields: { [HALF_CLOSE_FIELD]: 'true', ...(asked !== undefined && { [TARGET_FIELD]: asked }) },
-    answered: (fields) => {
-      halfCloses = fields[HALF_CLOSE_FIELD] === 'true'
-      answeredTarget = fields[TARGET_FIELD]
+    headers: {
+      [HALF_CLOSE_HEADER]: 'true',
+      ...(requestedTarget !== undefined && { [TARGET_HEADER]: requestedTarget }),
+    },
+    onUpgrade: (headers) => {
+      halfCloses = headers[HALF_CLOSE_HEADER] === 'true'
+      echoedTarget = headers[TARGET_HEADER]
     },
   })
-  if (answeredTarget === asked) return new WebSocketStream(transport, { halfCloses })
+  if (echoedTarget === requestedTarget) return new WebSocketStream(transport, { halfCloses })
   transport.destroy()
   throw new PikoError('rejected', 'the node has ignored the target: upgrade it')
 }
 
 /** Parses the `target` option. Throws a PikoError if it is malformed. */
-export function readTarget(option: string | undefined): HostPort | undefined {
+export function parseTargetOption(option: string | undefined): HostPort | undefined {
   if (option === undefined) return undefined
   const target = parseTarget(option)
   if (target === undefined) throw new PikoError('invalid-option', `target: use ${TARGET_FORMS}`)

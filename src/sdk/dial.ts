@@ -2,10 +2,10 @@ import { describeError, errorCode } from '../std/errors.ts'
 import type { Stream } from '../yamux/stream.ts'
 import { onAbort } from './connect/abort-hooks.ts'
 import type { DialOptions } from './connect/connect-options.ts'
-import { abortedBy, connectTarget } from './connect/connect-target.ts'
-import { dialStream, readTarget } from './dial-stream.ts'
-import { shownUrl } from './connect/piko-url.ts'
-import { programLogger } from './program-logger.ts'
+import { createAbortError, toConnectTarget } from './connect/connect-target.ts'
+import { dialStream, parseTargetOption } from './dial-stream.ts'
+import { redactUrl } from './connect/piko-url.ts'
+import { wrapUserLogger } from './user-logger.ts'
 import { StreamDuplex } from './stream-duplex.ts'
 
 const DEFAULT_URL = 'http://localhost:8000'
@@ -24,30 +24,30 @@ export async function dial(
   options: DialOptions = {},
 ): Promise<DialledConnection> {
   const { signal, allowHalfOpen } = options
-  const logger = programLogger(options.logger)
+  const logger = wrapUserLogger(options.logger)
   const plan = {
-    ...connectTarget(endpoint, options, DEFAULT_URL),
-    target: readTarget(options.target),
+    ...toConnectTarget(endpoint, options, DEFAULT_URL),
+    target: parseTargetOption(options.target),
   }
-  const about = { 'endpoint-id': endpoint, url: shownUrl(plan.url) }
+  const logFields = { 'endpoint-id': endpoint, url: redactUrl(plan.url) }
   const attempt = new AbortController()
-  const forget = onAbort(signal, () => attempt.abort())
+  const removeAbortHook = onAbort(signal, () => attempt.abort())
   try {
     const stream = await dialStream(plan, attempt.signal)
-    logger?.debug('dialled', about)
+    logger?.debug('dialled', logFields)
     const connection = new DialledConnection(stream, allowHalfOpen)
     connection.once(
       'close',
-      onAbort(signal, () => void connection.destroy(abortedBy(signal))),
+      onAbort(signal, () => void connection.destroy(createAbortError(signal))),
     )
     return connection
-  } catch (thrown) {
-    const error = signal?.aborted === true ? abortedBy(signal) : thrown
+  } catch (caught) {
+    const error = signal?.aborted === true ? createAbortError(signal) : caught
     const failure = { reason: describeError(error), code: errorCode(error) }
-    logger?.debug('failed to dial', { ...about, ...failure })
+    logger?.debug('failed to dial', { ...logFields, ...failure })
     throw error
   } finally {
-    forget()
+    removeAbortHook()
   }
 }
 

@@ -3,7 +3,7 @@ import type { ClientRequestArgs } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { toError } from '../std/errors.ts'
 import { dial } from './dial.ts'
-import { endpointOf } from './endpoint-name.ts'
+import { resolveEndpoint } from './endpoint-name.ts'
 import type { HttpDialOptions } from './endpoint-name.ts'
 
 /**
@@ -23,13 +23,13 @@ export class EndpointAgent extends Agent {
 
   override createConnection(
     { host, hostname }: ClientRequestArgs,
-    created?: (error: Error | null, connection: Duplex) => void,
+    onCreated?: (error: Error | null, connection: Duplex) => void,
   ): undefined {
-    const endpoint = endpointOf(host ?? hostname ?? '', this.dialOptions)
+    const endpoint = resolveEndpoint(host ?? hostname ?? '', this.dialOptions)
     dial(endpoint, this.dialOptions).then(
-      (socket) => created?.(null, socket),
+      (socket) => onCreated?.(null, socket),
       // Node's types require a connection along with the error, but Node reads only the error.
-      (error: unknown) => created?.(toError(error), undefined as unknown as Duplex),
+      (error: unknown) => onCreated?.(toError(error), undefined as unknown as Duplex),
     )
     return undefined
   }

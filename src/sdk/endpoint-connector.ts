@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import { toError } from '../std/errors.ts'
 import { dial } from './dial.ts'
-import { endpointOf } from './endpoint-name.ts'
+import { resolveEndpoint } from './endpoint-name.ts'
 import type { HttpDialOptions } from './endpoint-name.ts'
 import { PikoError } from './connect/piko-error.ts'
 
@@ -24,7 +24,7 @@ export function endpointConnector(options: HttpDialOptions = {}): EndpointConnec
       connected(new PikoError('invalid-option', `${protocol} is not supported; use http:`), null)
       return
     }
-    dial(endpointOf(hostname, options), options).then(
+    dial(resolveEndpoint(hostname, options), options).then(
       // undici accepts any Duplex, although its types require a Socket.
       (socket) => connected(null, socket as unknown as Socket),
       (error: unknown) => connected(toError(error), null),

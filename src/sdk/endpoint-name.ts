@@ -10,6 +10,6 @@ export interface HttpDialOptions extends DialOptions {
  * Returns the endpoint for a request to `host`. As on a node's proxy port, `my-endpoint` and
  * `my-endpoint.example` refer to the same endpoint.
  */
-export function endpointOf(host: string, { endpoint }: HttpDialOptions): string {
+export function resolveEndpoint(host: string, { endpoint }: HttpDialOptions): string {
   return endpoint ?? (host.split('.', 1)[0] as string)
 }

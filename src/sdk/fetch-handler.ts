@@ -3,7 +3,7 @@ import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http
 import { Readable } from 'node:stream'
 import zlib from 'node:zlib'
 import { toError } from '../std/errors.ts'
-import { callProgram } from './program-call.ts'
+import { callUserCode } from './call-user-code.ts'
 import { describeRequest } from './request-facts.ts'
 import type { RequestFacts } from './request-facts.ts'
 
@@ -36,7 +36,7 @@ export type ErrorHandler = (error: unknown, request: Request) => void
 interface Exchange {
   readonly incoming: IncomingMessage
   readonly outgoing: ServerResponse
-  readonly gone: AbortSignal
+  readonly clientSignal: AbortSignal
 }
 
 /**
@@ -44,23 +44,23 @@ interface Exchange {
  * client gets a 500. If the body fails, the response is aborted. A request that `fetch` cannot
  * represent gets a 400 without reaching the handler.
  */
-export function requestListener(handler: FetchHandler, onError: ErrorHandler): RequestListener {
+export function toRequestListener(handler: FetchHandler, onError: ErrorHandler): RequestListener {
   return (incoming, outgoing) => {
     const client = new AbortController()
     outgoing.once('close', () => {
       if (!outgoing.writableFinished) client.abort()
     })
-    const gone = client.signal
-    const request = tryRequest(incoming, gone)
+    const clientSignal = client.signal
+    const request = tryToRequest(incoming, clientSignal)
     if (request === undefined) {
       incoming.resume()
       sendText(outgoing, 400, 'Bad Request\n')
       return
     }
-    respond(handler, request, { incoming, outgoing, gone }).catch((error: unknown) => {
+    respond(handler, request, { incoming, outgoing, clientSignal }).catch((error: unknown) => {
       // Errors after a disconnect are caused by the disconnect, not by a bug in the handler.
-      if (gone.aborted) return
-      callProgram(() => onError(error, request))
+      if (clientSignal.aborted) return
+      callUserCode(() => onError(error, request))
       if (outgoing.headersSent) outgoing.destroy(toError(error))
       else sendText(outgoing, 500, 'Internal Server Error\n')
     })
@@ -73,19 +73,19 @@ function sendText(outgoing: ServerResponse, status: number, text: string): void 
 
 async function respond(handler: FetchHandler, request: Request, exchange: Exchange): Promise<void> {
   const { incoming, outgoing } = exchange
-  const response = await handler(request, handlerFacts(exchange))
+  const response = await handler(request, buildHandlerFacts(exchange))
   if (outgoing.destroyed) {
     await response.body?.cancel()
     return
   }
-  const fields = headerList(response)
-  outgoing.writeHead(response.status, response.statusText, fields)
+  const rawHeaders = toRawHeaders(response)
+  outgoing.writeHead(response.status, response.statusText, rawHeaders)
   if (response.body === null) {
     outgoing.end()
     return
   }
   outgoing.flushHeaders()
-  const length = incoming.method === 'HEAD' ? undefined : contentLength(fields)
+  const length = incoming.method === 'HEAD' ? undefined : getContentLength(rawHeaders)
   await sendBody(response.body, length, exchange)
 }
 
@@ -93,16 +93,18 @@ async function respond(handler: FetchHandler, request: Request, exchange: Exchan
  * Builds the handler's metadata. The `node:http` objects are non-enumerable, so that it can be
  * serialized as JSON.
  */
-function handlerFacts({ incoming, outgoing }: Exchange): HandlerFacts {
+function buildHandlerFacts({ incoming, outgoing }: Exchange): HandlerFacts {
   return Object.defineProperties(describeRequest(incoming) as HandlerFacts, {
     incoming: { value: incoming },
     outgoing: { value: outgoing },
   })
 }
 
-function contentLength(fields: readonly string[]): number | undefined {
-  const name = fields.findIndex((field, index) => index % 2 === 0 && field === 'content-length')
-  return name === -1 ? undefined : Number(fields[name + 1])
+function getContentLength(rawHeaders: readonly string[]): number | undefined {
+  const nameIndex = rawHeaders.findIndex(
+    (item, index) => index % 2 === 0 && item === 'content-length',
+  )
+  return nameIndex === -1 ? undefined : Number(rawHeaders[nameIndex + 1])
 }
 
 /**
@@ -112,39 +114,39 @@ function contentLength(fields: readonly string[]): number | undefined {
 async function sendBody(
   body: ReadableStream<Uint8Array>,
   length: number | undefined,
-  { outgoing, gone }: Exchange,
+  { outgoing, clientSignal }: Exchange,
 ): Promise<void> {
   const reader = body.getReader()
   const cancel = (): void => void reader.cancel().catch(() => {})
-  gone.addEventListener('abort', cancel)
-  let sent = 0
+  clientSignal.addEventListener('abort', cancel)
+  let sentBytes = 0
   for (;;) {
     const { done, value } = await reader.read()
-    if (gone.aborted) return
+    if (clientSignal.aborted) return
     if (done) break
-    sent += value.byteLength
-    if (length !== undefined && sent > length) {
+    sentBytes += value.byteLength
+    if (length !== undefined && sentBytes > length) {
       cancel()
       throw new Error(`the body is longer than its Content-Length of ${length}`)
     }
-    if (!outgoing.write(value)) await once(outgoing, 'drain', { signal: gone })
+    if (!outgoing.write(value)) await once(outgoing, 'drain', { signal: clientSignal })
   }
-  if (length !== undefined && sent < length) {
-    throw new Error(`the body ended after ${sent} bytes, but its Content-Length is ${length}`)
+  if (length !== undefined && sentBytes < length) {
+    throw new Error(`the body ended after ${sentBytes} bytes, but its Content-Length is ${length}`)
   }
   outgoing.end()
 }
 
 /** Returns undefined if `fetch` cannot represent the request, such as TRACE or an invalid Host. */
-function tryRequest(incoming: IncomingMessage, signal: AbortSignal): Request | undefined {
+function tryToRequest(incoming: IncomingMessage, signal: AbortSignal): Request | undefined {
   try {
-    return requestOf(incoming, signal)
+    return toRequest(incoming, signal)
   } catch {
     return undefined
   }
 }
 
-function requestOf(incoming: IncomingMessage, signal: AbortSignal): Request {
+function toRequest(incoming: IncomingMessage, signal: AbortSignal): Request {
   const { method = 'GET', url = '/', rawHeaders } = incoming
   const headers = new Headers()
   for (let i = 0; i < rawHeaders.length; i += 2) {
@@ -180,7 +182,7 @@ function isDecoded({ type, body, headers }: Response): boolean {
 }
 
 /** Converts the headers to node:http's raw format, with one Set-Cookie per cookie (RFC 6265 §3). */
-function headerList(response: Response): string[] {
+function toRawHeaders(response: Response): string[] {
   const { headers } = response
   const list: string[] = []
   const isOmitted = isDecoded(response)

@@ -1,10 +1,10 @@
 import { onAbort } from './connect/abort-hooks.ts'
 import type { DialOptions } from './connect/connect-options.ts'
-import { connectTarget } from './connect/connect-target.ts'
-import { readTarget } from './dial-stream.ts'
+import { toConnectTarget } from './connect/connect-target.ts'
+import { parseTargetOption } from './dial-stream.ts'
 import { ForwardedPort } from './forwarded-port.ts'
 import { PikoError } from './connect/piko-error.ts'
-import { programLogger } from './program-logger.ts'
+import { wrapUserLogger } from './user-logger.ts'
 
 const DEFAULT_URL = 'http://localhost:8000'
 
@@ -37,18 +37,21 @@ export async function forwardPort(
   options: ForwardPortOptions = {},
 ): Promise<LocalPort> {
   const { host = '127.0.0.1', port = 0, signal } = options
-  const forwarded = new ForwardedPort({
+  const forwardedPort = new ForwardedPort({
     address: { host, port },
-    plan: { ...connectTarget(endpoint, options, DEFAULT_URL), target: readTarget(options.target) },
-    logger: programLogger(options.logger),
+    plan: {
+      ...toConnectTarget(endpoint, options, DEFAULT_URL),
+      target: parseTargetOption(options.target),
+    },
+    logger: wrapUserLogger(options.logger),
   })
-  const bound = await forwarded.listen().catch((cause: unknown) => {
+  const boundAddress = await forwardedPort.listen().catch((cause: unknown) => {
     throw new PikoError('port-unavailable', undefined, { cause })
   })
-  const forget = onAbort(signal, () => void forwarded.close())
+  const removeAbortHook = onAbort(signal, () => void forwardedPort.close())
   const close = async (): Promise<void> => {
-    forget()
-    await forwarded.close()
+    removeAbortHook()
+    await forwardedPort.close()
   }
-  return { host, port: bound.port, close, [Symbol.asyncDispose]: close }
+  return { host, port: boundAddress.port, close, [Symbol.asyncDispose]: close }
 }

@@ -10,7 +10,7 @@ import type { ClientLogger } from './connect/connect-options.ts'
 import { dialStream } from './dial-stream.ts'
 import type { DialPlan } from './dial-stream.ts'
 import { PikoError } from './connect/piko-error.ts'
-import { shownUrl } from './connect/piko-url.ts'
+import { redactUrl } from './connect/piko-url.ts'
 
 /** Idle time before TCP keep-alive probes start. */
 const KEEP_ALIVE_MS = 15_000
@@ -31,7 +31,7 @@ export interface ForwardedPortOptions {
    */
   readonly readRequest?: ((socket: Socket) => Promise<ProxyRequest | undefined>) | undefined
   /** Returns log fields that tell the operator how to fix a rejected dial. */
-  readonly adviceOn?: (reason: PikoError) => Readonly<Record<string, string>>
+  readonly getAdvice?: (reason: PikoError) => Readonly<Record<string, string>>
   readonly logger: ClientLogger | undefined
 }
 
@@ -49,21 +49,21 @@ export class ForwardedPort {
     this.server = createServer(
       // Do not read until the connection through Piko is open.
       { allowHalfOpen: true, noDelay: true, pauseOnConnect: true },
-      (socket) => void this.carry(socket),
+      (socket) => void this.handleConnection(socket),
     )
   }
 
   /** Opens the port and returns its address. Rejects with a ListenError. */
   async listen(): Promise<HostPort> {
     const { address, plan, logger } = this.options
-    const bound = await listen(this.server, address, 'forward')
+    const boundAddress = await listen(this.server, address, 'forward')
     logger?.info('forwarding', {
-      addr: formatHostPort(bound),
+      addr: formatHostPort(boundAddress),
       'endpoint-id': plan.endpointId,
-      ...targetField(plan.target),
-      url: shownUrl(plan.url),
+      ...targetLogField(plan.target),
+      url: redactUrl(plan.url),
     })
-    return bound
+    return boundAddress
   }
 
   /** Closes the port and aborts its connections. */
@@ -74,7 +74,7 @@ export class ForwardedPort {
     await closed
   }
 
-  private async carry(socket: Socket): Promise<void> {
+  private async handleConnection(socket: Socket): Promise<void> {
     const closed = new AbortController()
     this.sockets.add(socket)
     socket.setKeepAlive(true, KEEP_ALIVE_MS)
@@ -91,33 +91,33 @@ export class ForwardedPort {
     const request = await readRequest?.(socket)
     if (readRequest !== undefined && request === undefined) return
     const { target } = request ?? plan
-    const about = { 'endpoint-id': plan.endpointId, ...targetField(target), client }
+    const logFields = { 'endpoint-id': plan.endpointId, ...targetLogField(target), client }
     try {
       const stream = await dialStream({ ...plan, target }, closed.signal)
       request?.opened()
-      void new Splice(stream, socket, () => logger?.debug('connection closed', about))
+      void new Splice(stream, socket, () => logger?.debug('connection closed', logFields))
       // A proxy client may have half-closed right after sending its request.
       if (socket.readableEnded) stream.end()
       socket.resume()
-      logger?.debug('connection opened', about)
+      logger?.debug('connection opened', logFields)
     } catch (error) {
       if (closed.signal.aborted) return
-      this.logFailure(about, error)
+      this.logFailure(logFields, error)
       if (request === undefined) abortSocket(socket)
       else request.refused(error)
     }
   }
 
-  private logFailure(about: Readonly<Record<string, string>>, error: unknown): void {
+  private logFailure(logFields: Readonly<Record<string, string>>, error: unknown): void {
     this.options.logger?.warn('failed to dial endpoint', {
-      ...about,
+      ...logFields,
       reason: describeError(error),
       code: errorCode(error),
-      ...(error instanceof PikoError && this.options.adviceOn?.(error)),
+      ...(error instanceof PikoError && this.options.getAdvice?.(error)),
     })
   }
 }
 
-function targetField(target: HostPort | undefined): Readonly<Record<string, string>> {
+function targetLogField(target: HostPort | undefined): Readonly<Record<string, string>> {
   return target === undefined ? {} : { target: formatHostPort(target) }
 }

@@ -1,4 +1,4 @@
-import { HeadRewrite, isHostHeader, ownHost } from '../net/http/head-rewrite.ts'
+import { HeadRewrite, isHostHeader, formatServiceHost } from '../net/http/head-rewrite.ts'
 import {
   type HeaderChanges,
   headerNameError,
@@ -9,7 +9,7 @@ import { HealthCheck, isHealthPath } from '../net/pool/health-check.ts'
 import { TlsDialer } from '../net/tls/tls-dialer.ts'
 import type { ClientLogger } from './connect/connect-options.ts'
 import { PikoError } from './connect/piko-error.ts'
-import type { ForwardedService } from './service-forward.ts'
+import type { ForwardedService } from './service-forwarder.ts'
 
 /** Rules for rewriting request or response headers. */
 export interface HeaderOptions {
@@ -52,15 +52,15 @@ export function withHttpOptions(
 ): ForwardedService {
   const { hostHeader = 'preserve', health } = options
   if (typeof hostHeader !== 'string' || !isHostHeader(hostHeader)) {
-    refuse('hostHeader', 'must be preserve, rewrite or a host')
+    throwInvalidOption('hostHeader', 'must be preserve, rewrite or a host')
   }
   if (health !== undefined && !isHealthPath(health.path)) {
-    refuse('health.path', 'must be a path such as /healthz')
+    throwInvalidOption('health.path', 'must be a path such as /healthz')
   }
   const { address, dialer } = service
-  const host = ownHost(address, dialer instanceof TlsDialer)
-  const requestHeaders = readChanges('requestHeaders', options.requestHeaders)
-  const responseHeaders = readChanges('responseHeaders', options.responseHeaders)
+  const host = formatServiceHost(address, dialer instanceof TlsDialer)
+  const requestHeaders = parseHeaderOptions('requestHeaders', options.requestHeaders)
+  const responseHeaders = parseHeaderOptions('responseHeaders', options.responseHeaders)
   const rewrite = HeadRewrite.of(
     { hostHeader, requestHeaders, responseHeaders },
     { host, basePath: '', logger },
@@ -71,34 +71,34 @@ export function withHttpOptions(
       address,
       dialer: () => dialer,
       target: health.path,
-      fields: () => rewrite?.request('GET', ['Host', host]) ?? ['Host', host],
+      headers: () => rewrite?.request('GET', ['Host', host]) ?? ['Host', host],
       logger,
       endpointId,
     })
   return { ...service, rewrite, check }
 }
 
-function readChanges(option: string, headers: HeaderOptions = {}): HeaderChanges {
+function parseHeaderOptions(option: string, headers: HeaderOptions = {}): HeaderChanges {
   const { remove = [] } = headers
   const isList: boolean = Array.isArray(remove)
-  if (!isList) refuse(option, 'remove must be a list of names')
+  if (!isList) throwInvalidOption(option, 'remove must be a list of names')
   const set = Object.entries(headers.set ?? {})
   const setFromFile = Object.entries(headers.setFromFile ?? {})
   for (const name of [...[...set, ...setFromFile].map(([key]) => key), ...remove]) {
     const error = headerNameError(typeof name === 'string' ? name : '')
-    if (error !== undefined) refuse(option, error)
+    if (error !== undefined) throwInvalidOption(option, error)
   }
   for (const [name, value] of set) {
     const error = typeof value === 'string' ? headerValueError(value) : 'is not a string'
-    if (error !== undefined) refuse(option, `the value of ${name} ${error}`)
+    if (error !== undefined) throwInvalidOption(option, `the value of ${name} ${error}`)
   }
   for (const [, path] of setFromFile) {
-    const read = readHeaderFile(path)
-    if ('error' in read) refuse(option, read.error)
+    const result = readHeaderFile(path)
+    if ('error' in result) throwInvalidOption(option, result.error)
   }
   return { set, setFromFile, remove }
 }
 
-function refuse(option: string, error: string): never {
+function throwInvalidOption(option: string, error: string): never {
   throw new PikoError('invalid-option', `${option}: ${error}`)
 }

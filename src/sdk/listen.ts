@@ -1,13 +1,13 @@
 import { AFFINITY_MODES, parseAffinityMode } from '../protocol/affinity-mode.ts'
 import type { AffinityMode } from '../protocol/affinity-mode.ts'
 import {
-  DEFAULT_SHARE,
+  DEFAULT_BALANCING,
   isPriority,
   isWeight,
   PRIORITY_MAX,
   WEIGHT_MAX,
-  type ListenerShare,
-} from '../protocol/listener-share.ts'
+  type ListenerBalancing,
+} from '../protocol/listener-balancing.ts'
 import {
   isLabel,
   LABEL_CHARACTERS_MAX,
@@ -26,15 +26,15 @@ import { DAY_MS } from '../std/duration.ts'
 import { describeError } from '../std/errors.ts'
 import { onAbort } from './connect/abort-hooks.ts'
 import type { ListenOptions } from './connect/connect-options.ts'
-import { abortedBy, connectTarget, timerMs } from './connect/connect-target.ts'
+import { createAbortError, toConnectTarget, toTimerMs } from './connect/connect-target.ts'
 import { type HttpForwardOptions, withHttpOptions } from './http-forward-options.ts'
 import { Listener } from './listener.ts'
 import { DialQueue } from './tunnels/dial-queue.ts'
-import { listenerAnnouncement } from './tunnels/listener-announcement.ts'
+import { buildAnnouncementHeaders } from './tunnels/listener-announcement.ts'
 import { PikoError } from './connect/piko-error.ts'
-import { shownUrl } from './connect/piko-url.ts'
-import { programLogger, warn } from './program-logger.ts'
-import { parseService } from './service-forward.ts'
+import { redactUrl } from './connect/piko-url.ts'
+import { wrapUserLogger, warn } from './user-logger.ts'
+import { parseService } from './service-forwarder.ts'
 import { DEFAULT_TUNNELS } from './tunnels/tunnel-group.ts'
 import type { TunnelGroupOptions } from './tunnels/tunnel-group.ts'
 
@@ -46,7 +46,7 @@ const BACKOFF_MAX_MS = DAY_MS
 
 /** The timer and send buffers shared by all tunnels in the process. */
 const MUX_SHARED = new MuxShared()
-const DIALS = new DialQueue()
+const DIAL_QUEUE = new DialQueue()
 
 /** Options for `forward`. */
 export interface ForwardOptions extends ListenOptions, HttpForwardOptions {
@@ -82,10 +82,14 @@ export async function forward(
   service: string | number | URL,
   options: ForwardOptions = {},
 ): Promise<Listener> {
-  const about = { endpointId: endpoint, logger: programLogger(options.logger) }
+  const context = { endpointId: endpoint, logger: wrapUserLogger(options.logger) }
   // Validate before creating the listener, so that an invalid address leaves nothing open.
-  const forwarded = withHttpOptions(parseService(service, options.serviceTls), options, about)
-  return open(endpoint, options, (listener) => void listener.forwardToService(forwarded))
+  const forwardedService = withHttpOptions(
+    parseService(service, options.serviceTls),
+    options,
+    context,
+  )
+  return open(endpoint, options, (listener) => void listener.forwardToService(forwardedService))
 }
 
 /** Opens a listener. `prepare` runs before the first connection can arrive. */
@@ -95,79 +99,79 @@ async function open(
   prepare: (listener: Listener) => void,
 ): Promise<Listener> {
   const { signal, startTimeoutMs, allowHalfOpen = false, onStatus, ready } = options
-  const logger = programLogger(options.logger)
-  const tunnel = { ...tunnelOptions(endpoint, options), logger }
-  const limitMs =
-    startTimeoutMs === undefined ? undefined : timerMs('startTimeoutMs', startTimeoutMs)
-  if (signal?.aborted === true) throw abortedBy(signal)
+  const logger = wrapUserLogger(options.logger)
+  const tunnel = { ...buildTunnelOptions(endpoint, options), logger }
+  const timeoutMs =
+    startTimeoutMs === undefined ? undefined : toTimerMs('startTimeoutMs', startTimeoutMs)
+  if (signal?.aborted === true) throw createAbortError(signal)
   return new Promise((resolve, reject) => {
     let lastError: PikoError | undefined
     let timer: NodeJS.Timeout | undefined
     const opened = (refusal: PikoError | undefined): void => {
       clearTimeout(timer)
-      listener.off('reconnecting', retrying)
+      listener.off('reconnecting', onRetry)
       if (refusal === undefined) resolve(listener)
       else reject(refusal)
     }
-    const retrying = (reason: PikoError): void => {
-      if (lastError === undefined && logger === undefined) warnOfRetries(tunnel, reason)
+    const onRetry = (reason: PikoError): void => {
+      if (lastError === undefined && logger === undefined) warnAboutRetries(tunnel, reason)
       lastError = reason
     }
     const listener = new Listener({ tunnel, logger, allowHalfOpen, onStatus, ready, opened })
-    listener.on('reconnecting', retrying)
+    listener.on('reconnecting', onRetry)
     prepare(listener)
-    if (limitMs !== undefined) {
+    if (timeoutMs !== undefined) {
       timer = setTimeout(() => {
-        reject(startTimeout(limitMs, lastError))
+        reject(createStartTimeoutError(timeoutMs, lastError))
         void listener.shutdown()
-      }, limitMs)
+      }, timeoutMs)
     }
     const close = (): void => {
       clearTimeout(timer)
-      reject(abortedBy(signal))
+      reject(createAbortError(signal))
       void listener.close()
     }
     listener.once('close', onAbort(signal, close))
   })
 }
 
-function warnOfRetries({ endpointId, url }: TunnelGroupOptions, reason: PikoError): void {
-  const fields = { 'endpoint-id': endpointId, url: shownUrl(url), reason: describeError(reason) }
+function warnAboutRetries({ endpointId, url }: TunnelGroupOptions, reason: PikoError): void {
+  const fields = { 'endpoint-id': endpointId, url: redactUrl(url), reason: describeError(reason) }
   warn(undefined, 'the listener cannot connect to Piko, and retries', fields)
 }
 
-function startTimeout(limitMs: number, cause: PikoError | undefined): PikoError {
-  const text = `the listener did not connect within ${limitMs} ms`
+function createStartTimeoutError(timeoutMs: number, cause: PikoError | undefined): PikoError {
+  const text = `the listener did not connect within ${timeoutMs} ms`
   return new PikoError(cause?.code ?? 'unreachable', text, { status: cause?.status, cause })
 }
 
-function tunnelOptions(endpoint: string, options: ListenOptions): TunnelGroupOptions {
+function buildTunnelOptions(endpoint: string, options: ListenOptions): TunnelGroupOptions {
   const { backoff, name, labels, affinity, servesTls = false, servesHttp = true } = options
   const features: AgentFeature[] = [...FEATURES]
   if (servesTls) features.push('serves-tls')
   if (!servesHttp) features.push('tcp-only')
   const outageTimeoutMs = readOutageTimeout(options)
   return {
-    ...connectTarget(endpoint, options, DEFAULT_URL),
-    tunnels: tunnelCount(options),
+    ...toConnectTarget(endpoint, options, DEFAULT_URL),
+    tunnels: readTunnelCount(options),
     hosts: readHosts(options.hosts),
     runtime: MUX_SHARED,
-    dials: DIALS,
+    dials: DIAL_QUEUE,
     outageTimeoutMs,
-    announcement: listenerAnnouncement({
+    announcement: buildAnnouncementHeaders({
       outageTimeoutMs,
       features,
       name,
       labels: readLabels(labels),
       affinity: readAffinity(affinity),
-      share: readShare(options),
+      balancing: readBalancing(options),
     }),
     ...(backoff !== undefined && { backoff: readBackoff(backoff) }),
   }
 }
 
 /** Returns the number of tunnels to open, from `tunnels` or its deprecated alias. */
-function tunnelCount({ tunnels, connections }: ListenOptions): number {
+function readTunnelCount({ tunnels, connections }: ListenOptions): number {
   if (tunnels !== undefined && connections !== undefined && tunnels !== connections) {
     const text = 'connections is an alias for tunnels: set tunnels only'
     throw new PikoError('invalid-option', text)
@@ -190,7 +194,10 @@ function readBackoff(bounds: NonNullable<ListenOptions['backoff']>): BackoffOpti
   if (minMs > 0 && maxMs >= minMs) {
     return { ...RECONNECT_BACKOFF, minMs, maxMs: Math.min(maxMs, BACKOFF_MAX_MS) }
   }
-  throw new PikoError('invalid-option', 'backoff: minMs must be above 0, and maxMs must be at least minMs')
+  throw new PikoError(
+    'invalid-option',
+    'backoff: minMs must be above 0, and maxMs must be at least minMs',
+  )
 }
 
 function readHosts(hosts: readonly string[] = []): readonly string[] {
@@ -198,8 +205,8 @@ function readHosts(hosts: readonly string[] = []): readonly string[] {
     throw new PikoError('invalid-option', `hosts: must have at most ${CLAIMED_HOSTS_MAX} entries`)
   }
   return hosts.map((host) => {
-    const read = parseHostPattern(host)
-    if (read !== undefined) return read
+    const pattern = parseHostPattern(host)
+    if (pattern !== undefined) return pattern
     throw new PikoError('invalid-option', `hosts: ${host} is not a host name`)
   })
 }
@@ -210,8 +217,8 @@ function readAffinity(affinity: ListenOptions['affinity'] = 'none'): AffinityMod
   throw new PikoError('invalid-option', `affinity: ${affinity} is not one of ${AFFINITY_MODES}`)
 }
 
-function readShare(options: ListenOptions): ListenerShare {
-  const { weight = DEFAULT_SHARE.weight, priority = DEFAULT_SHARE.priority } = options
+function readBalancing(options: ListenOptions): ListenerBalancing {
+  const { weight = DEFAULT_BALANCING.weight, priority = DEFAULT_BALANCING.priority } = options
   if (!isWeight(weight)) {
     throw new PikoError('invalid-option', `weight: must be a whole number from 0 to ${WEIGHT_MAX}`)
   }

@@ -8,9 +8,9 @@ import { AcceptQueue } from './accept-queue.ts'
 import type { ClientLogger, ListenOptions } from './connect/connect-options.ts'
 import { Connection } from './connection.ts'
 import { PikoError } from './connect/piko-error.ts'
-import { callProgram } from './program-call.ts'
-import { warn } from './program-logger.ts'
-import { type ForwardedService, parseService, ServiceForward } from './service-forward.ts'
+import { callUserCode } from './call-user-code.ts'
+import { warn } from './user-logger.ts'
+import { type ForwardedService, parseService, ServiceForwarder } from './service-forwarder.ts'
 import { TunnelGroup } from './tunnels/tunnel-group.ts'
 import type { TunnelGroupOptions, TunnelGroupHandler } from './tunnels/tunnel-group.ts'
 
@@ -73,7 +73,7 @@ export interface ListenerOptions {
 }
 
 /** How long a connection may go unhandled before a warning is logged. */
-const UNUSED_WARNING_MS = 5_000
+const UNHANDLED_WARNING_MS = 5_000
 
 /**
  * Accepts the requests and connections of one endpoint, and reconnects automatically. Connections
@@ -93,10 +93,10 @@ export class Listener
   readonly closed: Promise<void>
   private readonly options: ListenerOptions
   private readonly tunnel: TunnelGroup
-  private service: ServiceForward | undefined
+  private service: ServiceForwarder | undefined
   private readonly connections = new Set<Connection>()
   private readonly queue = new AcceptQueue<Connection>()
-  private unusedTimer: NodeJS.Timeout | undefined
+  private unhandledTimer: NodeJS.Timeout | undefined
   private acceptedCount = 0
   private closing: Promise<void> | undefined
   private hasOpened = false
@@ -112,7 +112,7 @@ export class Listener
       this.resolveClosed = resolve
     })
     this.tunnel = new TunnelGroup(options.tunnel, this.tunnelHandler)
-    onHandlerAdded(this, 'connection', () => this.emitWaiting())
+    onHandlerAdded(this, 'connection', () => this.emitQueued())
     this.tunnel.start()
   }
 
@@ -153,7 +153,7 @@ export class Listener
   async close(options?: CloseOptions | null): Promise<void> {
     // When used as a callback, `close` may receive any value, such as null or a signal name.
     const timeoutMs = options?.timeoutMs
-    this.closing ??= this.leave()
+    this.closing ??= this.drain()
     if (timeoutMs === undefined) return this.closing
     const timer = setTimeout(() => void this.shutdown(), timeoutMs)
     await this.closing
@@ -192,7 +192,7 @@ export class Listener
    * gRPC server's connection injector.
    */
   serve(server: ConnectionServer | ConnectionInjector): this {
-    const http1 = http1ServerOf(server)
+    const http1 = toHttp1Server(server)
     return this.on('connection', (connection) => {
       http1.emit('connection', connection)
     })
@@ -214,13 +214,15 @@ export class Listener
   }
 
   /** @internal */
-  forwardToService(forwarded: ForwardedService): this {
-    const service = new ServiceForward(forwarded, (failure) => this.serviceFailed(failure))
-    const { check } = forwarded
+  forwardToService(forwardedService: ForwardedService): this {
+    const service = new ServiceForwarder(forwardedService, (failure) =>
+      this.logServiceFailure(failure),
+    )
+    const { check } = forwardedService
     check?.start()
     void this.closed.then(() => check?.stop())
     this.service = service
-    for (const waiting of this.queue.takeAll()) service.adopt(waiting)
+    for (const connection of this.queue.takeAll()) service.adopt(connection)
     return this
   }
 
@@ -229,32 +231,32 @@ export class Listener
    * rejects the listener, or if a 'connection' handler is consuming the connections.
    */
   [Symbol.asyncIterator](): AsyncIterator<Connection, undefined> {
-    return this.queue.iterate(() => this.otherConsumer())
+    return this.queue.iterate(() => this.getConsumerConflict())
   }
 
   private readonly tunnelHandler: TunnelGroupHandler = {
     accepted: (stream, halfCloses, tunnelPeer) => {
       if (this.service !== undefined) this.service.accept(stream, halfCloses)
-      else this.accepted(stream, { awaitsConfirmation: halfCloses, tunnelPeer })
+      else this.acceptStream(stream, { awaitsConfirmation: halfCloses, tunnelPeer })
     },
     connected: () => {
-      if (this.options.ready !== 'cluster') this.opened(undefined)
-      callProgram(() => this.options.onStatus?.('connected'))
-      callProgram(() => this.emit('connected'))
+      if (this.options.ready !== 'cluster') this.notifyOpened(undefined)
+      callUserCode(() => this.options.onStatus?.('connected'))
+      callUserCode(() => this.emit('connected'))
     },
-    completed: () => this.opened(undefined),
+    allConnected: () => this.notifyOpened(undefined),
     tunnelDown: (reason) => {
-      if (reason.code === 'draining') callProgram(() => this.emit('draining'))
-      if (reason.code === 'unauthorized') callProgram(() => this.emit('unauthorized', reason))
+      if (reason.code === 'draining') callUserCode(() => this.emit('draining'))
+      if (reason.code === 'unauthorized') callUserCode(() => this.emit('unauthorized', reason))
     },
     disconnected: (reason, retryMs) => {
-      callProgram(() => this.options.onStatus?.('reconnecting', reason))
-      callProgram(() => this.emit('reconnecting', reason, retryMs))
+      callUserCode(() => this.options.onStatus?.('reconnecting', reason))
+      callUserCode(() => this.emit('reconnecting', reason, retryMs))
     },
-    refused: (reason) => this.failed(reason),
+    refused: (reason) => this.onRejected(reason),
   }
 
-  private accepted(
+  private acceptStream(
     stream: Stream,
     origin: { awaitsConfirmation: boolean; tunnelPeer: string },
   ): void {
@@ -271,7 +273,7 @@ export class Listener
     this.deliver(connection)
   }
 
-  private serviceFailed({ cause, reason }: ServiceFailure): void {
+  private logServiceFailure({ cause, reason }: ServiceFailure): void {
     const message = cause === 'service_unreachable' ? 'service unreachable' : 'service failed'
     this.options.logger?.warn(message, { 'endpoint-id': this.endpoint, reason })
   }
@@ -279,77 +281,78 @@ export class Listener
   private deliver(connection: Connection): void {
     if (this.listenerCount('connection') === 0) {
       this.queue.push(connection)
-      if (this.queue.size > 0) this.unusedTimer ??= this.startUnusedTimer()
-    } else if (!callProgram(() => this.emit('connection', connection))) connection.destroy()
+      if (this.queue.size > 0) this.unhandledTimer ??= this.startUnhandledTimer()
+    } else if (!callUserCode(() => this.emit('connection', connection))) connection.destroy()
   }
 
   /** Warns once about unhandled connections, which would otherwise look like a hang. */
-  private startUnusedTimer(): NodeJS.Timeout {
+  private startUnhandledTimer(): NodeJS.Timeout {
     const check = (): void => {
-      if (this.queue.size === 0) this.unusedTimer = undefined
+      if (this.queue.size === 0) this.unhandledTimer = undefined
       else {
-        const text = "connections are waiting: handle 'connection', iterate, or call serve or forwardTo"
+        const text =
+          "connections are waiting: handle 'connection', iterate, or call serve or forwardTo"
         warn(this.options.logger, text, { 'endpoint-id': this.endpoint, waiting: this.queue.size })
       }
     }
-    return setTimeout(check, UNUSED_WARNING_MS).unref()
+    return setTimeout(check, UNHANDLED_WARNING_MS).unref()
   }
 
   /** Emits the connections that were queued before a 'connection' handler was added. */
-  private emitWaiting(): void {
-    const obstacle = this.otherConsumer()
-    if (obstacle === undefined) return
-    this.queue.rejectReaders(obstacle)
+  private emitQueued(): void {
+    const conflict = this.getConsumerConflict()
+    if (conflict === undefined) return
+    this.queue.rejectReaders(conflict)
     for (const connection of this.queue.takeAll()) this.deliver(connection)
   }
 
   /** Returns the error for an iterator if something else is consuming the connections. */
-  private otherConsumer(): PikoError | undefined {
+  private getConsumerConflict(): PikoError | undefined {
     const isTaken = this.listenerCount('connection') > 0 || this.service !== undefined
     return isTaken ? new PikoError('connections-taken') : undefined
   }
 
-  private failed(reason: PikoError): void {
+  private onRejected(reason: PikoError): void {
     const { isIterated } = this.queue
     this.queue.close(reason)
     // No 'error' event is needed if `listen` rejects with the error or an iterator throws it.
-    const isHeard = !this.hasOpened || (isIterated && this.listenerCount('error') === 0)
-    this.opened(reason)
-    if (!isHeard) callProgram(() => this.emit('error', reason))
-    this.ended(reason)
+    const isReported = !this.hasOpened || (isIterated && this.listenerCount('error') === 0)
+    this.notifyOpened(reason)
+    if (!isReported) callUserCode(() => this.emit('error', reason))
+    this.finishClose(reason)
   }
 
-  private opened(refusal: PikoError | undefined): void {
+  private notifyOpened(refusal: PikoError | undefined): void {
     if (this.hasOpened) return
     this.hasOpened = true
     this.options.opened(refusal)
   }
 
-  private async leave(): Promise<void> {
+  private async drain(): Promise<void> {
     this.queue.close()
     await this.tunnel.drain()
-    this.ended()
+    this.finishClose()
   }
 
-  private ended(reason?: PikoError): void {
+  private finishClose(reason?: PikoError): void {
     if (this.isClosed) return
     this.isClosed = true
-    clearTimeout(this.unusedTimer)
+    clearTimeout(this.unhandledTimer)
     this.resolveClosed()
-    callProgram(() => this.options.onStatus?.('closed', reason))
-    callProgram(() => this.emit('close'))
+    callUserCode(() => this.options.onStatus?.('closed', reason))
+    callUserCode(() => this.emit('close'))
   }
 }
 
 /** Calls `callback` on the next tick whenever the application adds a handler for `event`. */
-function onHandlerAdded(emitter: EventEmitter, event: string, act: () => void): void {
+function onHandlerAdded(emitter: EventEmitter, event: string, callback: () => void): void {
   emitter.on('newListener', (name) => {
-    if (name === event) process.nextTick(act)
+    if (name === event) process.nextTick(callback)
   })
 }
 
 /** Wraps an HTTP/2 server in a bridge, because tunnels carry HTTP/1.1 requests. */
-function http1ServerOf(server: ConnectionServer | ConnectionInjector): ConnectionServer {
+function toHttp1Server(server: ConnectionServer | ConnectionInjector): ConnectionServer {
   if ('injectConnection' in server) {
     return createHttp2Bridge((connection) => server.injectConnection(connection))
   }

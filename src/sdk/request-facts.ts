@@ -24,14 +24,14 @@ export interface RequestFacts {
 /** Returns what Piko knows about where a request came from. */
 export function describeRequest(request: IncomingMessage): RequestFacts {
   const { socket, headers } = request
-  const own = isConnection(socket) ? socket : undefined
-  const forwardedFor = textOf(headers['x-forwarded-for'])
+  const connection = isConnection(socket) ? socket : undefined
+  const forwardedFor = joinHeaderValues(headers['x-forwarded-for'])
     .split(',')
     .map((address) => address.trim())
     .filter((address) => address !== '')
   return {
-    endpoint: own?.endpoint,
-    requestId: textOf(headers['x-request-id']) || own?.id,
+    endpoint: connection?.endpoint,
+    requestId: joinHeaderValues(headers['x-request-id']) || connection?.id,
     peerAddress: forwardedFor.at(-1) ?? socket.remoteAddress,
     forwardedFor,
   }
@@ -42,6 +42,6 @@ function isConnection(socket: object): socket is Connection {
   return 'endpoint' in socket && 'id' in socket
 }
 
-function textOf(value: string | readonly string[] | undefined): string {
+function joinHeaderValues(value: string | readonly string[] | undefined): string {
   return typeof value === 'string' ? value : (value?.join(',') ?? '')
 }

@@ -23,7 +23,7 @@ export class RewrittenStream implements SplicedStream {
    */
   private addedBytes = 0
 
-  constructor(stream: Stream, { rewrite, refused }: RewrittenStreamOptions) {
+  constructor(stream: Stream, { rewrite, refused: rejected }: RewrittenStreamOptions) {
     this.stream = stream
     this.request = new RequestRewrite(rewrite, {
       head: (bytes) => {
@@ -31,13 +31,16 @@ export class RewrittenStream implements SplicedStream {
         this.handler?.data(bytes)
       },
       data: (bytes) => this.handler?.data(bytes),
-      used: (byteCount) => stream.consumed(byteCount),
-      refused,
+      consumed: (byteCount) => stream.consumed(byteCount),
+      rejected,
     })
-    this.response = new ResponseRewrite((fields) => rewrite.response(fields, this.request.fields), {
-      switched: () => this.request.switched(),
-      refused,
-    })
+    this.response = new ResponseRewrite(
+      (headers) => rewrite.response(headers, this.request.headers),
+      {
+        upgraded: () => this.request.upgraded(),
+        rejected,
+      },
+    )
   }
 
   get isClosed(): boolean {
@@ -59,8 +62,8 @@ export class RewrittenStream implements SplicedStream {
   }
 
   write(bytes: Uint8Array): boolean {
-    const passed = this.response.push(bytes)
-    return passed.length === 0 || this.stream.write(passed)
+    const rewritten = this.response.push(bytes)
+    return rewritten.length === 0 || this.stream.write(rewritten)
   }
 
   consumed(byteCount: number): void {

@@ -1,11 +1,11 @@
 import { createServer } from 'node:http'
 import { describeError, toError } from '../std/errors.ts'
 import type { ClientLogger, ListenOptions } from './connect/connect-options.ts'
-import { requestListener } from './fetch-handler.ts'
+import { toRequestListener } from './fetch-handler.ts'
 import type { ErrorHandler, FetchHandler } from './fetch-handler.ts'
 import { listen } from './listen.ts'
 import type { Listener } from './listener.ts'
-import { programLogger } from './program-logger.ts'
+import { wrapUserLogger } from './user-logger.ts'
 
 /** Options for `serve`. */
 export interface ServeOptions extends ListenOptions {
@@ -27,14 +27,14 @@ export async function serve(
   handler: FetchHandler,
   options: ServeOptions = {},
 ): Promise<Listener> {
-  const { onError = errorReport(endpoint, programLogger(options.logger)) } = options
+  const { onError = createErrorLogger(endpoint, wrapUserLogger(options.logger)) } = options
   // Disable the request timeout to allow long uploads. The node enforces its own.
-  const server = createServer({ requestTimeout: 0 }, requestListener(handler, onError))
+  const server = createServer({ requestTimeout: 0 }, toRequestListener(handler, onError))
   const listener = await listen(endpoint, options)
   return listener.serve(server)
 }
 
-function errorReport(endpoint: string, logger: ClientLogger | undefined): ErrorHandler {
+function createErrorLogger(endpoint: string, logger: ClientLogger | undefined): ErrorHandler {
   return (error, { method, url }) => {
     // Omit the query string, which may contain secrets.
     const request = `${method} ${new URL(url).pathname}`

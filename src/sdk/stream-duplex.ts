@@ -2,7 +2,7 @@ import { Duplex } from 'node:stream'
 import type { YamuxError } from '../yamux/errors.ts'
 import type { Stream } from '../yamux/session.ts'
 import { PikoError } from './connect/piko-error.ts'
-import { callProgram } from './program-call.ts'
+import { callUserCode } from './call-user-code.ts'
 
 type WriteCallback = (error?: Error | null) => void
 
@@ -28,11 +28,11 @@ export interface StreamDuplexOptions {
 export class StreamDuplex extends Duplex {
   private readonly stream: Stream
   /** Bytes received for which no flow-control credit has been returned yet. */
-  private owedBytes = 0
-  private written: WriteCallback | undefined
+  private uncreditedBytes = 0
+  private pendingWrite: WriteCallback | undefined
   /** The error for any further write, set once the peer has ended both directions. */
-  private refusal: PikoError | undefined
-  private idleMs = 0
+  private writeError: PikoError | undefined
+  private idleTimeoutMs = 0
   private idleTimer: NodeJS.Timeout | undefined
 
   /** @internal */
@@ -41,9 +41,9 @@ export class StreamDuplex extends Duplex {
     this.stream = stream
     stream.attach({
       data: (bytes) => this.received(bytes),
-      end: () => this.peerEnded(),
-      drain: () => this.drained(),
-      reset: (error) => this.lost(error),
+      end: () => this.onPeerEnd(),
+      drain: () => this.onDrain(),
+      reset: (error) => this.onReset(error),
     })
   }
 
@@ -57,19 +57,19 @@ export class StreamDuplex extends Duplex {
   override _read(): void {}
 
   override _write(chunk: Buffer, _encoding: BufferEncoding, callback: WriteCallback): void {
-    this.touch()
-    if (this.refusal !== undefined) callback(this.refusal)
+    this.refreshIdleTimer()
+    if (this.writeError !== undefined) callback(this.writeError)
     else if (this.stream.write(chunk)) callback()
-    else this.written = callback
+    else this.pendingWrite = callback
   }
 
   override _writev(chunks: readonly { chunk: Buffer }[], callback: WriteCallback): void {
-    this.touch()
-    if (this.refusal !== undefined) return callback(this.refusal)
+    this.refreshIdleTimer()
+    if (this.writeError !== undefined) return callback(this.writeError)
     let hasRoom = true
     for (const { chunk } of chunks) hasRoom = this.stream.write(chunk)
     if (hasRoom) callback()
-    else this.written = callback
+    else this.pendingWrite = callback
   }
 
   override _final(callback: WriteCallback): void {
@@ -88,7 +88,7 @@ export class StreamDuplex extends Duplex {
 
   /** Emits 'timeout' after `timeoutMs` of inactivity in both directions. 0 disables the timeout. */
   setTimeout(timeoutMs: number, callback?: () => void): this {
-    this.idleMs = timeoutMs
+    this.idleTimeoutMs = timeoutMs
     clearTimeout(this.idleTimer)
     this.idleTimer =
       timeoutMs > 0 ? setTimeout(() => this.emit('timeout'), timeoutMs).unref() : undefined
@@ -115,47 +115,47 @@ export class StreamDuplex extends Duplex {
   }
 
   protected received(bytes: Uint8Array): void {
-    this.touch()
-    this.owedBytes += bytes.length
-    if (!callProgram(() => this.push(bytes))) this.destroy()
+    this.refreshIdleTimer()
+    this.uncreditedBytes += bytes.length
+    if (!callUserCode(() => this.push(bytes))) this.destroy()
     this.returnCredit()
   }
 
   /**
    * Emits 'end' even if the application never reads, like a socket. Otherwise it would never close.
    */
-  private peerEnded(): void {
+  private onPeerEnd(): void {
     this.push(null)
     this.read(0)
   }
 
   /** Returns flow-control credit for the bytes that have been read from the buffer. */
   private returnCredit(): void {
-    const readBytes = this.owedBytes - this.readableLength
+    const readBytes = this.uncreditedBytes - this.readableLength
     if (readBytes <= 0) return
-    this.owedBytes -= readBytes
+    this.uncreditedBytes -= readBytes
     this.stream.consumed(readBytes)
   }
 
-  private lost(error: YamuxError): void {
-    if (error.code !== 'ended') return void this.destroy(brokenOff(error))
-    this.refusal = brokenOff(error)
-    this.drained()
+  private onReset(error: YamuxError): void {
+    if (error.code !== 'ended') return void this.destroy(toPikoError(error))
+    this.writeError = toPikoError(error)
+    this.onDrain()
   }
 
-  private drained(): void {
-    const { written } = this
-    this.written = undefined
-    this.touch()
-    if (written !== undefined && !callProgram(written)) this.destroy()
+  private onDrain(): void {
+    const { pendingWrite } = this
+    this.pendingWrite = undefined
+    this.refreshIdleTimer()
+    if (pendingWrite !== undefined && !callUserCode(pendingWrite)) this.destroy()
   }
 
-  private touch(): void {
-    if (this.idleMs > 0) this.idleTimer?.refresh()
+  private refreshIdleTimer(): void {
+    if (this.idleTimeoutMs > 0) this.idleTimer?.refresh()
   }
 }
 
-function brokenOff(cause: YamuxError): PikoError {
+function toPikoError(cause: YamuxError): PikoError {
   const isLost = cause.code === 'session-lost'
   return new PikoError(isLost ? 'connection-lost' : 'reset', undefined, { cause })
 }

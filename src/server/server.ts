@@ -1,6 +1,6 @@
 import { ADMIN_ADDRESS_KEY, ADMIN_TLS_KEY, PROXY_ADDRESS_KEY } from '../cluster/node.ts'
 import type { Reloadable, ReloadOutcome } from '../config/reload/config-reload.ts'
-import type { ValueSources } from '../config/schema/settled-values.ts'
+import type { ValueSources } from '../config/schema/setting-values.ts'
 import type { Logger } from '../log/logger.ts'
 import { DrainProgress } from '../log/drain-progress.ts'
 import { SYSTEM_TIMERS } from '../net/loop/timers.ts'
@@ -12,12 +12,12 @@ import { formatHostPort, type HostPort } from '../std/host-port.ts'
 import { VERSION } from '../std/version.ts'
 import { waitForBalancers } from './node/balancer-wait.ts'
 import { PrimaryParts } from './node/primary-parts.ts'
-import { nodeSummary } from './node/node-summary.ts'
+import { formatNodeSummary } from './node/node-summary.ts'
 import { AdvertisedAddresses } from './membership/advertised-addresses.ts'
 import { SYSTEM_NETWORK } from './membership/host-network.ts'
-import { clusterMistakes } from './node/port-exposure.ts'
+import { validateClusterJoin } from './node/port-exposure.ts'
 import type { ServerConfig } from './settings.ts'
-import { stayingPeers } from './tunnels/rebalancer.ts'
+import { getStayingPeers } from './tunnels/rebalancer.ts'
 import type { WorkerPool } from './workers/worker-pool.ts'
 
 /** The addresses a node is listening on. A configured port of 0 is replaced by the bound port. */
@@ -80,7 +80,7 @@ export class Server implements Reloadable<ServerConfig> {
     await parts.records.load()
     await parts.features.load()
     // Must run after the records are loaded, because stored rules and tenants also protect ports.
-    parts.exposure.report(this.logger)
+    parts.exposure.startLogging(this.logger)
     // Load the authentication keys before opening any port that needs them.
     await parts.authentication.start()
     await parts.tracing?.start()
@@ -89,15 +89,15 @@ export class Server implements Reloadable<ServerConfig> {
     await parts.traffic.start?.()
     // Resolve addresses before opening the gossip port, because membership must be running by the
     // time the first peer connects.
-    const own = await this.findAddresses()
+    const advertisedAddresses = await this.resolveAddresses()
     // Join the cluster first: a node that cannot join should not accept listeners or clients.
     const gossip = await parts.gossipPort.listen(config.cluster.gossip.bindAddr)
-    const advertised = own.gossip(gossip, config.cluster.gossip.advertiseAddr)
+    const advertised = advertisedAddresses.gossip(gossip, config.cluster.gossip.advertiseAddr)
     parts.membership.start({ bound: gossip, advertised })
     parts.records.start()
     // Sync endpoints, tenants, blocks and revocations from peers before anything depends on them.
     await parts.membership.join()
-    await parts.records.settle()
+    await parts.records.finishStartup()
     await parts.features.restore()
     void parts.features.start()
     if (parts.membership.isUnsynced) {
@@ -108,15 +108,15 @@ export class Server implements Reloadable<ServerConfig> {
     const proxy = await parts.proxy.listen(config.proxy.bindAddr)
     const { redirectAddr } = config.proxy
     const redirect = redirectAddr && (await parts.redirect?.listen(redirectAddr))
-    this.advertisePorts(own, { proxy, admin })
+    this.advertisePorts(advertisedAddresses, { proxy, admin })
     // Report ready last, once everything needed to serve a request is in place.
-    parts.admin.ready()
+    parts.admin.markReady()
     parts.rebalancer.start()
     const addresses = { proxy, upstream, admin, gossip, ...(redirect && { redirect }) }
     this.logger.info('node started', {
       'node-id': this.nodeId,
       version: VERSION,
-      ...portsOf(addresses),
+      ...toPortLogFields(addresses),
       advertised: formatHostPort(advertised),
     })
     this.addresses = addresses
@@ -127,7 +127,7 @@ export class Server implements Reloadable<ServerConfig> {
   async summary(): Promise<string> {
     const { nodeId, addresses, parts } = this
     assert(addresses !== undefined, 'the node has started')
-    return nodeSummary({ nodeId, version: VERSION, addresses }, parts.exposure.settings)
+    return formatNodeSummary({ nodeId, version: VERSION, addresses }, parts.exposure.settings)
   }
 
   /** Whether traffic is served by workers, which can be replaced to apply startup-only settings. */
@@ -138,14 +138,15 @@ export class Server implements Reloadable<ServerConfig> {
   /** Applies the settings that can change at runtime (those marked `reload`). */
   async reload(config: ServerConfig, valueSources: ValueSources): Promise<void> {
     const { configuration, traffic } = this.parts
-    const inForce = configuration.after(config)
+    const effective = configuration.previewReload(config)
     // The file already passed this check, but it may have relied on a secret that only takes effect
     // after a restart.
-    const [mistake] = clusterMistakes(inForce)
-    if (mistake !== undefined) throw new Error(`${mistake.text}; then restart the node`)
+    const [validationError] = validateClusterJoin(effective)
+    if (validationError !== undefined)
+      throw new Error(`${validationError.text}; then restart the node`)
     // Reload traffic first, because the workers may reject the new configuration.
-    await traffic.reload(inForce)
-    this.config = inForce
+    await traffic.reload(effective)
+    this.config = effective
     configuration.reload(config, valueSources)
   }
 
@@ -163,34 +164,34 @@ export class Server implements Reloadable<ServerConfig> {
   async shutdown(): Promise<void> {
     const { parts } = this
     const { traffic, membership, features, gossipPort, admin } = parts
-    const hasOthers = stayingPeers(parts.table).length > 0
+    const hasOthers = getStayingPeers(parts.table).length > 0
     this.logger.info('node leaving', { 'node-id': this.nodeId })
     const { gracePeriodMs } = this.config
     const deadlineMs = performance.now() + gracePeriodMs
-    const departure = () => ({ hasOthers, withinMs: deadlineMs - performance.now() })
-    const cut = setTimeout(() => this.cut(), gracePeriodMs)
+    const shutdownOptions = () => ({ hasOthers, withinMs: deadlineMs - performance.now() })
+    const graceTimer = setTimeout(() => this.abortInFlight(), gracePeriodMs)
     const progress = new DrainProgress(this.logger, deadlineMs, () => ({ ...traffic.load }))
     const featuresLeft = features.leave()
     // Fail readiness first, so that load balancers stop routing here and clients reconnect.
-    admin.draining()
+    admin.markDraining()
     parts.rebalancer.stop()
     traffic.leave()
-    membership.tellLeaving()
+    membership.announceDraining()
     // Move the agents that support it right away: a container is killed after only ten seconds.
-    if (hasOthers) traffic.moveListeners(departure())
+    if (hasOthers) traffic.moveListeners(shutdownOptions())
     // Keep serving normally until load balancers have noticed that the node is not ready.
-    await this.serveOn(hasOthers)
+    await this.waitShutdownDelay(hasOthers)
     // Drain tunnels while in-flight requests finish. If this is the only node, finish the requests
     // first, because they need the tunnels.
-    const clientsGone = traffic.finishRequests()
-    if (!hasOthers) await clientsGone
-    await traffic.sendListenersAway(departure())
-    await clientsGone
+    const requestsFinished = traffic.finishRequests()
+    if (!hasOthers) await requestsFinished
+    await traffic.drainTunnels(shutdownOptions())
+    await requestsFinished
     // Stop counting toward the quorum while peers can still reach this node by RPC.
     await featuresLeft
     await traffic.close()
     await parts.redirect?.close()
-    clearTimeout(cut)
+    clearTimeout(graceTimer)
     progress.stop()
     await features.flush()
     await parts.records.close()
@@ -205,25 +206,25 @@ export class Server implements Reloadable<ServerConfig> {
     this.logger.info('node stopped', { 'node-id': this.nodeId })
   }
 
-  private async findAddresses(): Promise<AdvertisedAddresses> {
+  private async resolveAddresses(): Promise<AdvertisedAddresses> {
     return AdvertisedAddresses.find({
       config: this.config.cluster,
       network: SYSTEM_NETWORK,
       timers: SYSTEM_TIMERS,
-      waiting: (name, reason) =>
+      onResolveRetry: (name, reason) =>
         this.logger.warn('waiting for the advertised name to resolve', { name, reason }),
     })
   }
 
   /** Advertises the proxy and admin addresses to the other nodes. */
   private advertisePorts(
-    own: AdvertisedAddresses,
+    advertisedAddresses: AdvertisedAddresses,
     { proxy, admin }: Pick<ServerAddresses, 'proxy' | 'admin'>,
   ): void {
     const { config } = this
     const { membership } = this.parts
-    const proxyAddress = own.of(proxy, config.proxy.advertiseAddr)
-    const adminAddress = own.of(admin, config.admin.advertiseAddr)
+    const proxyAddress = advertisedAddresses.forPort(proxy, config.proxy.advertiseAddr)
+    const adminAddress = advertisedAddresses.forPort(admin, config.admin.advertiseAddr)
     // Advertise TLS before the address, so that no peer learns the address and connects in
     // plaintext.
     if (hasTls(config.admin.tls)) membership.advertise(ADMIN_TLS_KEY, 'true')
@@ -232,7 +233,7 @@ export class Server implements Reloadable<ServerConfig> {
   }
 
   /** Waits until load balancers have had time to notice that the node is shutting down. */
-  private async serveOn(hasOthers: boolean): Promise<void> {
+  private async waitShutdownDelay(hasOthers: boolean): Promise<void> {
     const { shutdown, gracePeriodMs } = this.config
     const delayMs = hasOthers ? Math.min(shutdown.delayMs, gracePeriodMs / 2) : 0
     if (delayMs === 0) return
@@ -241,14 +242,14 @@ export class Server implements Reloadable<ServerConfig> {
   }
 
   /** Aborts all in-flight traffic when the grace period expires. */
-  private cut(): void {
+  private abortInFlight(): void {
     const { traffic } = this.parts
     this.logger.warn('grace period is over; cutting what is still in flight', { ...traffic.load })
-    traffic.cut()
+    traffic.abort()
   }
 }
 
-function portsOf(addresses: ServerAddresses): Record<string, number> {
+function toPortLogFields(addresses: ServerAddresses): Record<string, number> {
   return Object.fromEntries(
     Object.entries(addresses).map(([name, { port }]: [string, HostPort]) => [`${name}-port`, port]),
   )

@@ -23,12 +23,17 @@ test.each(['10.0.0.0/33', 'lb.example', '10.0.0.0/8,x'])(
 test.each([
   ['tokens', ['--proxy.auth.hmac-secret-key', 'x'.repeat(32)]],
   ['client certificates', ['cert', 'key', 'client-cas'].map((name) => `--proxy.tls.${name}=/a`)],
-])('proxy.tls.passthrough: must be set to unauthenticated on a port that requires %s', (asked, flags) => {
-  const read = (value: string) =>
-    loadConfig(serverConfig, { argv: [...flags, `--proxy.tls.passthrough=${value}`] })
-  expect(() => read('on')).toThrow(`passthrough checks no ${asked}: only unauthenticated may be`)
-  expect(read('unauthenticated').proxy.tls.passthrough).toBe('unauthenticated')
-})
+])(
+  'proxy.tls.passthrough: must be set to unauthenticated on a port that requires %s',
+  (asked, flags) => {
+    const read = (value: string) =>
+      loadConfig(serverConfig, { argv: [...flags, `--proxy.tls.passthrough=${value}`] })
+    expect(() => read('on')).toThrow(
+      `passthrough does not check ${asked}: only unauthenticated may be`,
+    )
+    expect(read('unauthenticated').proxy.tls.passthrough).toBe('unauthenticated')
+  },
+)
 
 const hostsOf = (rules: string, upstream = '') => {
   const folder = mkdtempSync(join(tmpdir(), 'piko-hosts-'))

@@ -1,8 +1,8 @@
-import { acmeMistakes, acmeSection } from './features/acme/settings.ts'
+import { validateAcme, acmeSection } from './features/acme/settings.ts'
 import {
-  downloadMistakes,
+  validateDownloads,
   downloadsSection,
-  downloadWarnings,
+  getDownloadWarnings,
 } from './features/downloads/settings.ts'
 import { eventsSection } from './features/event-feed/settings.ts'
 import { clusterSection } from './membership/settings.ts'
@@ -14,22 +14,22 @@ import { serverTracingSection } from '../tracing/settings.ts'
 import { adminSection } from './admin/settings.ts'
 import { limitsSection } from './limits/settings.ts'
 import {
-  stateDirMistakes,
+  validateStateDir,
   stateFields,
-  stateUrlFileMistakes,
+  validateStateUrlFiles,
   stateUrlWarnings,
 } from './database/settings.ts'
-import { clusterMistakes, ruleWarnings, sharedPorts } from './node/port-exposure.ts'
-import { foreignTenants } from './hosts/host-settings.ts'
-import { tenantlessRules } from './access/rules/rule-advice.ts'
-import { sharedOriginMistakes } from './access/public-neighbour.ts'
+import { validateClusterJoin, ruleWarnings, findPortConflicts } from './node/port-exposure.ts'
+import { findUnknownTenants } from './hosts/host-settings.ts'
+import { findUnusableTenantRules } from './access/rules/rule-warnings.ts'
+import { validateSharedOrigins } from './access/public-neighbour.ts'
 import { isAuthEnabled } from '../auth/settings.ts'
-import { loginMistakes } from './access/login-settings.ts'
+import { validateLogins } from './access/login-settings.ts'
 import { proxySection } from './proxy/settings.ts'
-import { tcpPortMistakes } from './proxy/tcp-port-settings.ts'
+import { validateTcpPorts } from './proxy/tcp-port-settings.ts'
 import { webhookItems } from './features/webhooks/settings.ts'
 import { upstreamSection } from './tunnels/settings.ts'
-import { agentHostMistakes } from './tunnels/agent-host.ts'
+import { validateAgentHost } from './tunnels/agent-host.ts'
 import { workerCountField } from '../workers/worker-count.ts'
 
 const shutdownSection = section(
@@ -39,10 +39,10 @@ const shutdownSection = section(
       reload: true,
       help:
         'How long a node keeps serving after a shutdown signal while reporting not ready, so ' +
-          'that load balancers stop sending traffic before its ports close. Capped at half the ' +
-          'grace period. The delay is skipped if the node knows no other live node, or if it ' +
-          'has had no connections for this long, which means that no load balancer is ' +
-          'health-checking it.',
+        'that load balancers stop sending traffic before its ports close. Capped at half the ' +
+        'grace period. The delay is skipped if the node knows no other live node, or if it ' +
+        'has had no connections for this long, which means that no load balancer is ' +
+        'health-checking it.',
     }),
   },
   { help: 'Graceful shutdown settings.' },
@@ -67,8 +67,8 @@ export const serverConfig = section(
       default: 1,
       help:
         'Number of worker processes that serve clients and agents. Each uses one CPU core. ' +
-          'With 1, the main process serves traffic itself. auto starts one per core, within ' +
-          "the container's CPU and memory limits.",
+        'With 1, the main process serves traffic itself. auto starts one per core, within ' +
+        "the container's CPU and memory limits.",
     }),
     ...stateFields,
     shutdown: shutdownSection,
@@ -79,33 +79,33 @@ export const serverConfig = section(
       reload: true,
       help:
         'Maximum time for a graceful shutdown, including shutdown.delay. Requests still in ' +
-          'flight after that are aborted.',
+        'flight after that are aborted.',
     }),
   },
   {
     checkFiles: ({ stateDir, stateUrl }) => [
-      ...stateDirMistakes(stateDir),
-      ...stateUrlFileMistakes(stateUrl),
+      ...validateStateDir(stateDir),
+      ...validateStateUrlFiles(stateUrl),
     ],
     *advise(config) {
       const { proxy, upstream } = config
       yield* stateUrlWarnings(config.stateUrl)
-      yield* downloadWarnings(config.downloads)
-      yield* tenantlessRules(proxy.access, upstream.tenantNamespaces)
+      yield* getDownloadWarnings(config.downloads)
+      yield* findUnusableTenantRules(proxy.access, upstream.tenantNamespaces)
       for (const warning of ruleWarnings(config, upstream.tenants)) {
         yield { at: 'proxy', text: `access: ${warning}` }
       }
     },
     *check(config) {
-      yield* sharedPorts(config)
-      yield* agentHostMistakes(config)
-      yield* clusterMistakes(config)
-      yield* loginMistakes(config)
-      yield* acmeMistakes(config)
-      yield* downloadMistakes(config)
-      yield* tcpPortMistakes(config.proxy, config.upstream.tenants)
-      yield* foreignTenants(config.proxy.hosts, config.upstream.tenants)
-      yield* sharedOriginMistakes(config.proxy, {
+      yield* findPortConflicts(config)
+      yield* validateAgentHost(config)
+      yield* validateClusterJoin(config)
+      yield* validateLogins(config)
+      yield* validateAcme(config)
+      yield* validateDownloads(config)
+      yield* validateTcpPorts(config.proxy, config.upstream.tenants)
+      yield* findUnknownTenants(config.proxy.hosts, config.upstream.tenants)
+      yield* validateSharedOrigins(config.proxy, {
         isOpen: !isAuthEnabled(config.proxy.auth),
         hasNamespaces: config.upstream.tenantNamespaces !== false,
       })

@@ -14,23 +14,23 @@ import { StreamKind } from './membership/gossip-port.ts'
 import { RELAY_VERSION } from './relay/preamble.ts'
 import type { ServerConfig } from './settings.ts'
 import { WorkerParts } from './node/worker-parts.ts'
-import { receivedSettings } from '../workers/sent-settings.ts'
-import { ConnectionReports } from './workers/connection-reports.ts'
+import { deserializeSettings } from '../workers/serialize-settings.ts'
+import { ClosedConnectionReporter } from './workers/closed-connection-reporter.ts'
 import { type ChannelPort, WorkerChannel } from '../workers/worker-channel.ts'
 import type {
-  HandedConnection,
+  ConnectionHandoff,
   PrimaryMethods,
   TableChange,
   WorkerMethods,
-  WorkerOrders,
+  WorkerStartOptions,
 } from './workers/worker-messages.ts'
 
 /** How often the worker reports its load, and changes in tenant usage, to the primary process. */
-const LOAD_MS = 1_000
-const TENANTS_MS = 100
+const LOAD_REPORT_INTERVAL_MS = 1_000
+const TENANT_REPORT_INTERVAL_MS = 100
 
 /** How long a worker being replaced keeps serving clients before it closes idle connections. */
-const CLIENTS_MOVE_MS = 2_000
+const CLIENT_RECONNECT_WINDOW_MS = 2_000
 
 /**
  * A worker process of a node. Serves the connections that the primary process accepts and hands
@@ -40,44 +40,46 @@ export class Worker {
   /** Resolves when the worker should exit. */
   readonly ended: Promise<void>
   private readonly primary: WorkerChannel<PrimaryMethods, WorkerMethods>
-  private readonly reports: ConnectionReports
-  private begun: { readonly parts: WorkerParts; readonly log: ProgramLog } | undefined
-  private folder = ''
-  private end: () => void = () => {}
+  private readonly closedConnections: ClosedConnectionReporter
+  private running: { readonly parts: WorkerParts; readonly log: ProgramLog } | undefined
+  private socketDir = ''
+  private resolveEnded: () => void = () => {}
 
   constructor(port: ChannelPort) {
     this.ended = new Promise((resolve) => {
-      this.end = resolve
+      this.resolveEnded = resolve
     })
-    this.primary = new WorkerChannel<PrimaryMethods, WorkerMethods>(port, this.methods())
-    this.reports = new ConnectionReports((ids) => this.primary.tell('ended', ids))
+    this.primary = new WorkerChannel<PrimaryMethods, WorkerMethods>(port, this.buildIpcMethods())
+    this.closedConnections = new ClosedConnectionReporter((ids) =>
+      this.primary.notify('ended', ids),
+    )
   }
 
   /** Removes the socket directory after the primary process has exited without cleaning it up. */
-  abandoned(): void {
-    if (this.folder !== '') rmSync(this.folder, { recursive: true, force: true })
+  removeSocketDir(): void {
+    if (this.socketDir !== '') rmSync(this.socketDir, { recursive: true, force: true })
   }
 
   /** Flushes and closes the log. */
   async close(): Promise<void> {
-    await this.begun?.log.close()
+    await this.running?.log.close()
   }
 
   private get parts(): WorkerParts {
-    assert(this.begun !== undefined, 'the worker has started')
-    return this.begun.parts
+    assert(this.running !== undefined, 'the worker has started')
+    return this.running.parts
   }
 
-  private methods(): WorkerMethods {
+  private buildIpcMethods(): WorkerMethods {
     return {
-      begin: async (orders) => this.begin(orders),
-      take: (connection, socket?: Socket) => this.take(connection, socket),
+      begin: async (options) => this.initialize(options),
+      take: (connection, socket?: Socket) => this.acceptConnection(connection, socket),
       tableChanged: (changes) => {
-        for (const change of changes) this.tableChanged(change)
+        for (const change of changes) this.applyTableChange(change)
       },
       recordsChanged: (records) => this.parts.records.receive(records),
-      tenantsUsed: (usage) => this.parts.quotas.othersUse(usage),
-      reload: (settings) => this.reload(receivedSettings(settings as ServerConfig)),
+      tenantsUsed: (usage) => this.parts.quotas.setOtherProcessesUsage(usage),
+      reload: (settings) => this.reload(deserializeSettings(settings as ServerConfig)),
       banned: ({ port, address }) => this.parts.limits.ban(port, address),
       listenersAsked: (listeners) =>
         this.parts.upstream.tunnels.expected.add(listeners, performance.now()),
@@ -87,24 +89,25 @@ export class Worker {
       leave: () => {
         this.parts.traffic.leave()
         // Report the load now, since the primary logs what is still in flight during the drain.
-        this.tellLoad()
+        this.reportLoad()
       },
       stay: () => this.parts.traffic.stay(),
-      redial: (why) => this.parts.upstream.tunnels.redial(why),
-      moveListeners: (departure) => this.parts.traffic.moveListeners(departure),
+      redial: (redialRequest) => this.parts.upstream.tunnels.redial(redialRequest),
+      moveListeners: (shutdownOptions) => this.parts.traffic.moveListeners(shutdownOptions),
       finishRequests: async () => this.parts.traffic.finishRequests(),
-      sendListenersAway: async (departure) => this.parts.traffic.sendListenersAway(departure),
-      cut: () => this.parts.traffic.cut(),
+      sendListenersAway: async (shutdownOptions) =>
+        this.parts.traffic.drainTunnels(shutdownOptions),
+      cut: () => this.parts.traffic.abort(),
       close: async () => this.parts.traffic.close(),
-      end: () => void this.parts.traffic.end().then(this.end),
+      end: () => void this.parts.traffic.end().then(this.resolveEnded),
     }
   }
 
-  private async begin(orders: WorkerOrders): Promise<void> {
-    const { settings, nodeId, ticketSecret, count, path, gossipPath, isLeaving } = orders
-    const config = receivedSettings(settings as ServerConfig)
+  private async initialize(options: WorkerStartOptions): Promise<void> {
+    const { settings, nodeId, ticketSecret, count, path, gossipPath, isLeaving } = options
+    const config = deserializeSettings(settings as ServerConfig)
     const log = openLog(config.log)
-    this.folder = dirname(path)
+    this.socketDir = dirname(path)
     const { primary } = this
     const parts = new WorkerParts(
       { ...config, cluster: { ...config.cluster, nodeId } },
@@ -112,17 +115,18 @@ export class Worker {
       {
         count,
         ticketSecret,
-        keysChanged: (changes) => primary.tell('keysChanged', changes),
-        callPrimary: async (name, body) => primary.ask('call', { name, body }),
-        banned: (port, address) => primary.tell('banned', { port, address }),
+        keysChanged: (changes) => primary.notify('keysChanged', changes),
+        callPrimary: async (name, body) => primary.request('call', { name, body }),
+        onBan: (port, address) => primary.notify('banned', { port, address }),
         forwardCall: async (call: CallPreamble, body: unknown) =>
-          primary.ask('nodeCalled', { call, body }),
-        dialWorker: (address) => (dirname(address) === this.folder ? connect(address) : undefined),
+          primary.request('nodeCalled', { call, body }),
+        dialWorker: (address) =>
+          dirname(address) === this.socketDir ? connect(address) : undefined,
       },
     )
-    this.begun = { parts, log }
-    parts.events.subscribe((event) => primary.tell('happened', event))
-    parts.upstream.tunnels.onAsked((listeners) => primary.tell('listenersAsked', listeners))
+    this.running = { parts, log }
+    parts.events.subscribe((event) => primary.notify('happened', event))
+    parts.upstream.tunnels.watchRedials((listeners) => primary.notify('listenersAsked', listeners))
     parts.gossipPort.attach({
       packet: () => {},
       nodeAddresses: () => [],
@@ -133,68 +137,73 @@ export class Worker {
     })
     await parts.authentication.start()
     await parts.tracing?.start()
-    const workers = createServer((socket) => parts.relays.acceptWorker(new TcpTransport(socket)))
+    const relayServer = createServer((socket) =>
+      parts.relays.acceptWorker(new TcpTransport(socket)),
+    )
     await new Promise<void>((resolve, reject) => {
-      workers.once('error', reject)
-      workers.listen(path, resolve)
+      relayServer.once('error', reject)
+      relayServer.listen(path, resolve)
     })
     if (isLeaving) parts.traffic.leave()
-    setInterval(() => this.tellLoad(), LOAD_MS)
-    setInterval(() => this.tellTenants(), TENANTS_MS)
+    setInterval(() => this.reportLoad(), LOAD_REPORT_INTERVAL_MS)
+    setInterval(() => this.reportTenantUsage(), TENANT_REPORT_INTERVAL_MS)
   }
 
-  private take({ id, port, tcpPort }: HandedConnection, socket: Socket | undefined): void {
-    this.primary.tell('taken', id)
+  private acceptConnection(
+    { id, port, tcpPort }: ConnectionHandoff,
+    socket: Socket | undefined,
+  ): void {
+    this.primary.notify('taken', id)
     // The client disconnected during the handoff.
-    if (socket === undefined) return this.reports.ended(id)
-    socket.once('close', () => this.reports.ended(id))
-    socket.once(MOVED, () => this.primary.tell('moved', id))
+    if (socket === undefined) return this.closedConnections.add(id)
+    socket.once('close', () => this.closedConnections.add(id))
+    socket.once(MOVED, () => this.primary.notify('moved', id))
     const { proxy, upstream, gossipPort } = this.parts
     if (tcpPort !== undefined) return proxy.tcpPorts.accept(socket, tcpPort)
     const ports = { proxy, upstream, gossip: gossipPort }
     ports[port].adopt(socket)
   }
 
-  private tableChanged(change: TableChange): void {
+  private applyTableChange(change: TableChange): void {
     const { table, peerEvents } = this.parts
     if (change.type !== 'worker') return peerEvents.apply(change, performance.now())
     const { id, path } = change
-    table.workerJoined(id, path)
-    table.upserted(id, RELAY_VERSION_KEY, String(RELAY_VERSION), performance.now())
-    for (const [key, value] of GOSSIPED_FEATURES) table.upserted(id, key, value, performance.now())
+    table.addWorker(id, path)
+    table.upsertKey(id, RELAY_VERSION_KEY, String(RELAY_VERSION), performance.now())
+    for (const [key, value] of GOSSIPED_FEATURES) table.upsertKey(id, key, value, performance.now())
   }
 
   private reload(config: ServerConfig): void {
     this.parts.traffic.reload(config)
-    this.begun?.log.configure(config.log)
+    this.running?.log.configure(config.log)
   }
 
   /** Drains this worker to its siblings, using the same steps as Server.shutdown. */
   private async retire(withinMs: number): Promise<void> {
     const { traffic } = this.parts
     const deadlineMs = performance.now() + withinMs
-    const departure = () => ({
+    const shutdownOptions = () => ({
       hasOthers: true,
       isWorker: true,
       withinMs: deadlineMs - performance.now(),
     })
-    const cut = setTimeout(() => traffic.cut(), withinMs)
+    const abortTimer = setTimeout(() => traffic.abort(), withinMs)
     traffic.leave()
-    traffic.moveListeners(departure())
+    traffic.moveListeners(shutdownOptions())
     // Give busy keep-alive clients time to reconnect, which each does after its next response.
-    await wait(Math.min(CLIENTS_MOVE_MS, withinMs / 2))
-    const clientsGone = traffic.finishRequests()
-    await traffic.sendListenersAway(departure())
-    await clientsGone
+    await wait(Math.min(CLIENT_RECONNECT_WINDOW_MS, withinMs / 2))
+    const requestsFinished = traffic.finishRequests()
+    await traffic.drainTunnels(shutdownOptions())
+    await requestsFinished
     await traffic.close()
-    clearTimeout(cut)
+    clearTimeout(abortTimer)
     await this.parts.features.flush()
   }
 
-  private tellLoad(): void {
+  private reportLoad(): void {
     const { traffic, upstream, placement } = this.parts
     const { count, stayingCount } = upstream.tunnels
-    this.primary.tell('loaded', {
+    this.primary.notify('loaded', {
       ...traffic.load,
       tunnels: count,
       stayingTunnels: stayingCount,
@@ -203,8 +212,8 @@ export class Worker {
     })
   }
 
-  private tellTenants(): void {
-    const usage = this.parts.quotas.changedUse()
-    if (usage.length > 0) this.primary.tell('tenantsUsed', usage)
+  private reportTenantUsage(): void {
+    const usage = this.parts.quotas.takeChangedUsage()
+    if (usage.length > 0) this.primary.notify('tenantsUsed', usage)
   }
 }

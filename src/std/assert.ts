@@ -8,8 +8,7 @@ export class AssertionError extends Error {
  * must be validated before it can reach an assertion.
  */
 export function assert(condition: unknown, message: string): asserts condition {
-  if (!condition)
-    throw new AssertionError(`${message} (this is a bug in Piko, please report it)`)
+  if (!condition) throw new AssertionError(`${message} (this is a bug in Piko, please report it)`)
 }
 
 /** For the `default` case of an exhaustive switch. The compiler checks that it is unreachable. */

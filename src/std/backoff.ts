@@ -1,6 +1,6 @@
 import type { Random } from './prng.ts'
 
-interface Growth {
+interface ExponentialDelayOptions {
   readonly minMs: number
   readonly maxMs?: number
   readonly factor?: number
@@ -20,9 +20,9 @@ export interface BackoffOptions {
 export const RECONNECT_BACKOFF: BackoffOptions = { minMs: 100, maxMs: 8_000, jitter: 0.1 }
 
 /** Returns the exponential backoff delay: `minMs * factor ** failures`, capped at `maxMs`. */
-export function growingMs(
+export function exponentialDelayMs(
   failures: number,
-  { minMs, maxMs = Infinity, factor = 2 }: Growth,
+  { minMs, maxMs = Infinity, factor = 2 }: ExponentialDelayOptions,
 ): number {
   return Math.min(maxMs, minMs * factor ** failures)
 }
@@ -40,7 +40,7 @@ export class Backoff {
 
   /** Returns the delay before the next attempt. */
   nextMs(): number {
-    const delayMs = growingMs(this.attempts, this.options)
+    const delayMs = exponentialDelayMs(this.attempts, this.options)
     this.attempts += 1
     return Math.round(delayMs * (1 + this.options.jitter * this.random()))
   }

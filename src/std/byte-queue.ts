@@ -31,7 +31,10 @@ export class ByteQueue {
 
   /** Removes and returns up to `bytesMax` bytes from the front. */
   shift(bytesMax: number): Uint8Array {
-    assert(this.length > 0 && bytesMax > 0, 'shift() requires a non-empty queue and a positive size')
+    assert(
+      this.length > 0 && bytesMax > 0,
+      'shift() requires a non-empty queue and a positive size',
+    )
     const smallBytes = this.smallRunBytes(bytesMax)
     const first = this.shiftView(bytesMax)
     if (smallBytes <= first.length) return first

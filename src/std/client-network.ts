@@ -1,10 +1,10 @@
 import { parseHostPort } from './host-port.ts'
-import { ipBytes, ipText } from './ip-address.ts'
+import { parseIp, formatIp } from './ip-address.ts'
 
 /**
  * Fast path for an IPv6 address whose /64 is already canonical. Parsing would add 10 % per request.
  */
-const USUAL_IPV6 = /^((?:[1-9a-f][\da-f]{0,3}:){4})[\da-f:]+$/
+const CANONICAL_IPV6_PREFIX = /^((?:[1-9a-f][\da-f]{0,3}:){4})[\da-f:]+$/
 
 /**
  * Returns the key that identifies a client for shared limits: its IPv4 address, or the /64 of its
@@ -13,11 +13,11 @@ const USUAL_IPV6 = /^((?:[1-9a-f][\da-f]{0,3}:){4})[\da-f:]+$/
  */
 export function clientNetwork(address: string): string {
   if (!address.includes(':')) return address
-  const prefix = USUAL_IPV6.exec(address)?.[1]
+  const prefix = CANONICAL_IPV6_PREFIX.exec(address)?.[1]
   if (prefix !== undefined) return `${prefix}:/64`
   const host = parseHostPort(address)?.host ?? address
-  const bytes = ipBytes(host)
+  const bytes = parseIp(host)
   if (bytes === undefined) return host
-  const text = ipText(bytes)
-  return text.includes(':') ? `${ipText(bytes.fill(0, 8))}/64` : text
+  const text = formatIp(bytes)
+  return text.includes(':') ? `${formatIp(bytes.fill(0, 8))}/64` : text
 }

@@ -25,7 +25,7 @@ export function describeError(thrown: unknown): string {
   const parts: string[] = []
   let error: unknown = thrown
   while (error !== undefined && error !== null && parts.length < 5) {
-    parts.push(messageOf(error))
+    parts.push(getMessage(error))
     error = error instanceof Error ? error.cause : undefined
     // Some libraries put a plain object in `cause`, which has no useful string form.
     if (typeof error === 'object' && !(error instanceof Error)) break
@@ -34,9 +34,9 @@ export function describeError(thrown: unknown): string {
 }
 
 /** Dual-stack dials fail with an AggregateError whose own message is empty. */
-function messageOf(error: unknown): string {
+function getMessage(error: unknown): string {
   if (error instanceof AggregateError && error.message === '') {
-    return error.errors.map(messageOf).join(', ')
+    return error.errors.map(getMessage).join(', ')
   }
   return toError(error).message
 }

@@ -3,10 +3,11 @@ import { FairShares } from './fair-shares.ts'
 
 test('FairShares: each client can take half of the free slots, until none are left', () => {
   const shares = new FairShares(8)
-  const takeAll = (client) => Array.from({ length: 9 }, () => shares.take(client)).filter(Boolean)
+  const takeAll = (client) =>
+    Array.from({ length: 9 }, () => shares.tryAcquire(client)).filter(Boolean)
   expect(['a', 'b', 'c', 'd', 'e'].map((client) => takeAll(client).length)).toEqual([4, 2, 1, 1, 0])
   shares.release('a')
-  expect([shares.take('a'), shares.take('e')]).toEqual([false, true])
+  expect([shares.tryAcquire('a'), shares.tryAcquire('e')]).toEqual([false, true])
   for (const client of 'aaabbcde') shares.release(client)
   expect(shares.isUnused).toBe(true)
   expect(takeAll('a')).toHaveLength(4)

@@ -4,13 +4,13 @@
  * rest, and so on.
  */
 export class FairShares {
-  private readonly placesMax: number
+  private readonly slotsMax: number
   /** The slots held by each client. Clients with none have no entry. */
   private readonly held = new Map<string, number>()
   private total = 0
 
-  constructor(placesMax: number) {
-    this.placesMax = placesMax
+  constructor(slotsMax: number) {
+    this.slotsMax = slotsMax
   }
 
   get isUnused(): boolean {
@@ -18,9 +18,9 @@ export class FairShares {
   }
 
   /** Tries to acquire a slot. If it returns true, the caller must `release` the slot. */
-  take(client: string): boolean {
+  tryAcquire(client: string): boolean {
     const held = this.held.get(client) ?? 0
-    if (held >= this.placesMax - this.total) return false
+    if (held >= this.slotsMax - this.total) return false
     this.held.set(client, held + 1)
     this.total += 1
     return true

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { findByHost, hostNameOf } from './host-name.ts'
+import { findByHost, normalizeHost } from './host-name.ts'
 
 test.each([
   ['App.Example.com.:8000', 'app.example.com'],
@@ -8,7 +8,7 @@ test.each([
   ['LOCALHOST', 'localhost'],
   ['[::1]:80', '[::1]'],
 ])('normalizeHost: normalizes %s to %s', (host, name) => {
-  expect(hostNameOf(host)).toBe(name)
+  expect(normalizeHost(host)).toBe(name)
 })
 
 test('findByHost: an exact name takes precedence over a wildcard, which matches one label', () => {

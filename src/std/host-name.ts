@@ -2,7 +2,7 @@
  * Normalizes a host for comparison: lowercases it, and strips the port and any trailing dot.
  * `App.Example.com.:8000` → `app.example.com`.
  */
-export function hostNameOf(host: string): string {
+export function normalizeHost(host: string): string {
   return host.replace(/:\d*$/, '').replace(/\.$/, '').toLowerCase()
 }
 

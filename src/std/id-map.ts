@@ -2,7 +2,7 @@
 const CAPACITY_MIN = 64
 
 /** An object with an immutable numeric ID. */
-export interface Proof {
+export interface HasId {
   readonly id: number
 }
 
@@ -18,7 +18,7 @@ export interface Proof {
  * generation keeps all later entries alive until the next full GC. This map creates no such
  * garbage. Its load factor is at most 0.5.
  */
-export class IdMap<T extends Proof> {
+export class IdMap<T extends HasId> {
   private slots: (T | undefined)[] = []
   private count = 0
 
@@ -42,7 +42,7 @@ export class IdMap<T extends Proof> {
       this.resize(Math.max(CAPACITY_MIN, 2 * this.slots.length))
     }
     this.count += 1
-    place(this.slots, member)
+    insert(this.slots, member)
   }
 
   /** Removes the member with this ID. Returns false if there is none. */
@@ -56,7 +56,7 @@ export class IdMap<T extends Proof> {
       at = (at + 1) & mask
     }
     this.count -= 1
-    this.close(at)
+    this.removeAt(at)
     if (slots.length > CAPACITY_MIN && 16 * this.count < slots.length) {
       this.resize(slots.length / 2)
     }
@@ -69,16 +69,16 @@ export class IdMap<T extends Proof> {
   }
 
   /** Empties a slot using backward-shift deletion. */
-  private close(emptied: number): void {
+  private removeAt(index: number): void {
     const { slots } = this
     const mask = slots.length - 1
-    let gap = emptied
+    let gap = index
     slots[gap] = undefined
     for (let at = (gap + 1) & mask; slots[at] !== undefined; at = (at + 1) & mask) {
       const member = slots[at] as T
-      const wanted = (member.id >>> 1) & mask
+      const homeSlot = (member.id >>> 1) & mask
       // A member can move back only if its home slot is not between the gap and its current slot.
-      if (((at - wanted) & mask) < ((at - gap) & mask)) continue
+      if (((at - homeSlot) & mask) < ((at - gap) & mask)) continue
       slots[gap] = member
       slots[at] = undefined
       gap = at
@@ -87,12 +87,12 @@ export class IdMap<T extends Proof> {
 
   private resize(capacity: number): void {
     const slots: (T | undefined)[] = Array.from({ length: capacity }, () => undefined)
-    for (const member of this.slots) if (member !== undefined) place(slots, member)
+    for (const member of this.slots) if (member !== undefined) insert(slots, member)
     this.slots = slots
   }
 }
 
-function place<T extends Proof>(slots: (T | undefined)[], member: T): void {
+function insert<T extends HasId>(slots: (T | undefined)[], member: T): void {
   const mask = slots.length - 1
   let at = (member.id >>> 1) & mask
   while (slots[at] !== undefined) at = (at + 1) & mask

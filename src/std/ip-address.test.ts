@@ -1,7 +1,7 @@
 import { isIP, SocketAddress } from 'node:net'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { ipBytes, ipText } from './ip-address.ts'
+import { parseIp, formatIp } from './ip-address.ts'
 
 test('formatIp: formats the result of parseIp the way sockets report addresses', () => {
   const group = fc.oneof(fc.constant(0), fc.nat(65_535)).map((value) => value.toString(16))
@@ -16,9 +16,9 @@ test('formatIp: formats the result of parseIp the way sockets report addresses',
       // We use dotted notation only for IPv4-mapped addresses; the system uses it for other
       // embedded ones too.
       fc.pre(!/^::[\da-f.]+$/.test(address))
-      const bytes = ipBytes(text) as Uint8Array
-      expect(ipText(bytes)).toBe(address.replace(/^::ffff:(?=\d+\.)/, ''))
-      expect(ipBytes(address)).toEqual(bytes)
+      const bytes = parseIp(text) as Uint8Array
+      expect(formatIp(bytes)).toBe(address.replace(/^::ffff:(?=\d+\.)/, ''))
+      expect(parseIp(address)).toEqual(bytes)
     }),
   )
 })
@@ -29,12 +29,12 @@ test.each([
   ['2001:DB8:0:0:1:0:0:1', '2001:db8::1:0:0:1'],
   ['::ffff:192.0.2.1', '192.0.2.1'],
 ])('formatIp: normalizes %s to %s', (text, form) => {
-  expect(ipText(ipBytes(text) as Uint8Array)).toBe(form)
+  expect(formatIp(parseIp(text) as Uint8Array)).toBe(form)
 })
 
 const NONE = `a 1.2.3 1.2.3.256 1.2.3.4.5 01.2.3.4 1.2.3. [::1] ::1%eth0 : ::: 1::2::3 1:2:3:4:5:6:7
 1:2:3:4:5:6:7:8:9 1::2:3:4:5:6:7:8 ::12345 1.2.3.4::`
 
 test.each(['', ...NONE.split(/\s/)])('parseIp: rejects "%s"', (text) => {
-  expect(ipBytes(text)).toBeUndefined()
+  expect(parseIp(text)).toBeUndefined()
 })

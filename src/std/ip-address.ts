@@ -1,9 +1,9 @@
 /** Parses an IP address into its 4 or 16 bytes. Returns undefined if it is invalid. */
-export function ipBytes(text: string): Uint8Array | undefined {
-  if (!text.includes(':')) return ipv4Bytes(text)
+export function parseIp(text: string): Uint8Array | undefined {
+  if (!text.includes(':')) return parseIpv4(text)
   const [front = '', back, ...more] = text.split('::')
-  const before = groupsOf(front, back === undefined)
-  const after = groupsOf(back ?? '', true)
+  const before = parseGroups(front, back === undefined)
+  const after = parseGroups(back ?? '', true)
   if (before === undefined || after === undefined || more.length > 0) return undefined
   const missing = 8 - before.length - after.length
   // `::` must replace at least one group.
@@ -16,14 +16,14 @@ export function ipBytes(text: string): Uint8Array | undefined {
  * Formats a 4- or 16-byte IP address canonically (RFC 5952). IPv4-mapped addresses are formatted as
  * IPv4 (RFC 4291 §2.5.5.2).
  */
-export function ipText(bytes: Uint8Array): string {
+export function formatIp(bytes: Uint8Array): string {
   const groups = Array.from(
     { length: bytes.length / 2 },
     (_, at) => (bytes[2 * at] as number) * 256 + (bytes[2 * at + 1] as number),
   )
   const isMapped = groups.slice(0, 6).join() === '0,0,0,0,0,65535'
   if (groups.length === 2 || isMapped) return bytes.slice(-4).join('.')
-  const { at, length } = longestZeros(groups)
+  const { at, length } = findLongestZeroRun(groups)
   const text = (part: readonly number[]): string =>
     part.map((group) => group.toString(16)).join(':')
   // A single zero group is not compressed.
@@ -31,7 +31,7 @@ export function ipText(bytes: Uint8Array): string {
   return `${text(groups.slice(0, at))}::${text(groups.slice(at + length))}`
 }
 
-function ipv4Bytes(text: string): Uint8Array | undefined {
+function parseIpv4(text: string): Uint8Array | undefined {
   const parts = text.split('.')
   const isAddress = parts.every((part) => /^(?:0|[1-9]\d{0,2})$/.test(part) && Number(part) <= 255)
   return isAddress && parts.length === 4 ? Uint8Array.from(parts, Number) : undefined
@@ -40,21 +40,24 @@ function ipv4Bytes(text: string): Uint8Array | undefined {
 /**
  * Parses the 16-bit groups on one side of `::`. The last 32 bits may be in dotted IPv4 notation.
  */
-function groupsOf(part: string, isLast: boolean): readonly number[] | undefined {
+function parseGroups(part: string, isLast: boolean): readonly number[] | undefined {
   if (part === '') return []
-  const texts = part.split(':')
-  const last = texts.at(-1) as string
-  const ipv4 = isLast && last.includes('.') ? ipv4Bytes(last) : undefined
+  const hexGroups = part.split(':')
+  const last = hexGroups.at(-1) as string
+  const ipv4 = isLast && last.includes('.') ? parseIpv4(last) : undefined
   if (ipv4 !== undefined) {
     const [a, b, c, d] = ipv4 as unknown as readonly [number, number, number, number]
-    texts.splice(-1, 1, (a * 256 + b).toString(16), (c * 256 + d).toString(16))
+    hexGroups.splice(-1, 1, (a * 256 + b).toString(16), (c * 256 + d).toString(16))
   }
-  if (!texts.every((text) => /^[0-9a-f]{1,4}$/i.test(text))) return undefined
-  return texts.map((text) => Number.parseInt(text, 16))
+  if (!hexGroups.every((text) => /^[0-9a-f]{1,4}$/i.test(text))) return undefined
+  return hexGroups.map((text) => Number.parseInt(text, 16))
 }
 
 /** Finds the longest run of zero groups, preferring the first on a tie. */
-function longestZeros(groups: readonly number[]): { readonly at: number; readonly length: number } {
+function findLongestZeroRun(groups: readonly number[]): {
+  readonly at: number
+  readonly length: number
+} {
   let longest = { at: 0, length: 0 }
   let length = 0
   for (const [index, group] of groups.entries()) {

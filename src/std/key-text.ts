@@ -11,14 +11,14 @@ export function isQuoted(text: string): boolean {
 }
 
 /** Strips a byte order mark, whitespace and quotes from around a string. */
-export function unwrapped(text: string): string {
+export function unquote(text: string): string {
   const trimmed = text.trim()
   return (QUOTED.exec(trimmed)?.[1] ?? trimmed).trim()
 }
 
 /** Extracts a token, stripping any `Bearer` or `Authorization: Bearer` prefix copied with it. */
-export function bareToken(text: string): string {
-  return unwrapped(unwrapped(text).replace(/^(?:[\w-]*authorization:\s*)?bearer\s+/i, ''))
+export function normalizeToken(text: string): string {
+  return unquote(unquote(text).replace(/^(?:[\w-]*authorization:\s*)?bearer\s+/i, ''))
 }
 
 /** One PEM block (RFC 7468). */
@@ -34,18 +34,18 @@ export interface PemBlock {
  * Parses all PEM blocks in a string. Tolerates surrounding text, comments, indentation, any line
  * ending, and newlines that an environment variable has turned into spaces or a literal `\n`.
  */
-export function pemBlocks(text: string): PemBlock[] {
+export function parsePemBlocks(text: string): PemBlock[] {
   const lines = text.replace(/^[ \t]*#.*$/gm, '').replace(/\\[rn]/g, '\n')
   const [, ...parts] = lines.split(/-----BEGIN\s/)
   return parts.map((part) => {
     const [head = '', body = '', end] = part.split('-----', 3)
     const label = head.replace(/\s/g, ' ')
     const base64 = body.replace(/\s/g, '')
-    const isWhole = end?.replace(/\s/g, ' ') === `END ${label}` && /^[\w+/]+={0,2}$/.test(base64)
+    const isComplete = end?.replace(/\s/g, ' ') === `END ${label}` && /^[\w+/]+={0,2}$/.test(base64)
     const rows = base64.replace(/.{1,64}/g, '$&\n')
     return {
       label,
-      pem: isWhole ? `-----BEGIN ${label}-----\n${rows}-----END ${label}-----\n` : undefined,
+      pem: isComplete ? `-----BEGIN ${label}-----\n${rows}-----END ${label}-----\n` : undefined,
       isEncrypted: label.startsWith('ENCRYPTED') || body.includes(',ENCRYPTED'),
     }
   })

@@ -18,11 +18,11 @@ export function maskUrl(url: string): string {
     at < name.length ||
     /^\d+\/(?:[^@]*\/)?@/.test(rest.slice(name.length))
   ) {
-    return start + withoutTail(rest).replace(/^[^/]*@/, `${MASK}@`)
+    return start + maskQueryAndFragment(rest).replace(/^[^/]*@/, `${MASK}@`)
   }
   // The `@` may be part of the query, so everything after it may be secret too.
   if (tail !== -1 && tail < at) return start + name + MASK
-  return start + name + MASK + withoutTail(rest.slice(at))
+  return start + name + MASK + maskQueryAndFragment(rest.slice(at))
 }
 
 /** Masks every URL in a string. */
@@ -30,6 +30,6 @@ export function maskUrls(text: string): string {
   return text.replace(/(\/\/\S*[^\s"',\]}])/g, (url) => maskUrl(url))
 }
 
-function withoutTail(text: string): string {
+function maskQueryAndFragment(text: string): string {
   return text.replace(/([?#]).+/s, `$1${MASK}`)
 }

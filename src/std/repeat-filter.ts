@@ -8,22 +8,22 @@ import { BoundedMap } from './bounded-map.ts'
 export class RepeatFilter {
   private readonly intervalMs: number
   /** Maps each message to the time until which repeats of it are suppressed. */
-  private readonly quietUntilMs: BoundedMap<string, number>
+  private readonly suppressedUntilMs: BoundedMap<string, number>
 
-  constructor(intervalMs: number, textsMax = 100) {
+  constructor(intervalMs: number, messagesMax = 100) {
     this.intervalMs = intervalMs
-    this.quietUntilMs = new BoundedMap(textsMax)
+    this.suppressedUntilMs = new BoundedMap(messagesMax)
   }
 
-  isNew(text: string, nowMs: number): boolean {
-    if (nowMs < (this.quietUntilMs.get(text) ?? 0)) return false
-    this.quietUntilMs.delete(text)
-    this.quietUntilMs.set(text, nowMs + this.intervalMs)
+  isNew(message: string, nowMs: number): boolean {
+    if (nowMs < (this.suppressedUntilMs.get(message) ?? 0)) return false
+    this.suppressedUntilMs.delete(message)
+    this.suppressedUntilMs.set(message, nowMs + this.intervalMs)
     return true
   }
 
   /** Forgets all messages. */
   clear(): void {
-    this.quietUntilMs.clear()
+    this.suppressedUntilMs.clear()
   }
 }

@@ -24,18 +24,18 @@ export class SerialQueue {
  */
 export class CoalescedWrites<Result = void> {
   private readonly queue = new SerialQueue()
-  private waiting: Promise<Result> | undefined
+  private pending: Promise<Result> | undefined
 
   /**
    * Settles with the result of a write that started after this call. If a write is already pending,
    * `write` is not called, so every `write` must read the latest data when it starts.
    */
   async run(write: () => Promise<Result>): Promise<Result> {
-    this.waiting ??= this.queue.run(async () => {
-      this.waiting = undefined
+    this.pending ??= this.queue.run(async () => {
+      this.pending = undefined
       return write()
     })
-    return this.waiting
+    return this.pending
   }
 
   /** Resolves once all writes requested so far have settled. Never rejects. */

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { jsonOf, shaped } from './shape.ts'
+import { tryParseJson, shapeValidator } from './shape.ts'
 
-const parse = shaped({ id: 'text', count: 'integer?', items: 'list?', data: 'object?' })
+const parse = shapeValidator({ id: 'text', count: 'integer?', items: 'list?', data: 'object?' })
 
 test.each([{ id: '' }, { id: 'a', count: 1, items: [], data: {} }, { id: 'a', later: true }])(
   'shapeValidator: accepts %j',
@@ -21,5 +21,5 @@ test.each([
 
 test('tryParseJson: returns undefined for invalid JSON, and null for null', () => {
   const texts = ['{"a":[1]}', 'null', '', '{"secret']
-  expect(texts.map((text) => jsonOf(text))).toEqual([{ a: [1] }, null, undefined, undefined])
+  expect(texts.map((text) => tryParseJson(text))).toEqual([{ a: [1] }, null, undefined, undefined])
 })

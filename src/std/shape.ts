@@ -17,13 +17,14 @@ const CHECKS = {
 /** A schema that maps each property to its type. A `?` suffix makes the property optional. */
 type Shape = Readonly<Record<string, keyof Types | `${keyof Types}?`>>
 
-type Shaped<Of extends Shape> = {
-  readonly [Name in keyof Of as Of[Name] extends keyof Types ? Name : never]: Types[Of[Name] &
-    keyof Types]
+type Shaped<Schema extends Shape> = {
+  readonly [
+    Name in keyof Schema as Schema[Name] extends keyof Types ? Name : never
+  ]: Types[Schema[Name] & keyof Types]
 } & {
   readonly [
-    Name in keyof Of as Of[Name] extends keyof Types ? never : Name
-  ]?: Of[Name] extends `${infer Type extends keyof Types}?` ? Types[Type] | undefined : never
+    Name in keyof Schema as Schema[Name] extends keyof Types ? never : Name
+  ]?: Schema[Name] extends `${infer Type extends keyof Types}?` ? Types[Type] | undefined : never
 }
 
 /**
@@ -31,17 +32,17 @@ type Shaped<Of extends Shape> = {
  * it matches the shape, and undefined otherwise. Unknown properties are kept, for forward
  * compatibility.
  */
-export function shaped<const Of extends Shape>(
-  shape: Of,
-): (value: unknown) => Shaped<Of> | undefined {
+export function shapeValidator<const Schema extends Shape>(
+  shape: Schema,
+): (value: unknown) => Shaped<Schema> | undefined {
   const checks = Object.entries(shape).map(([name, type]) => {
-    const fits = CHECKS[type.replace('?', '') as keyof Types]
+    const hasType = CHECKS[type.replace('?', '') as keyof Types]
     const isOptional = type.endsWith('?')
     return (value: Types['object']) =>
-      fits(value[name]) || (isOptional && value[name] === undefined)
+      hasType(value[name]) || (isOptional && value[name] === undefined)
   })
   return (value) =>
-    isObject(value) && checks.every((check) => check(value)) ? (value as Shaped<Of>) : undefined
+    isObject(value) && checks.every((check) => check(value)) ? (value as Shaped<Schema>) : undefined
 }
 
 export function isObject(value: unknown): value is Types['object'] {
@@ -52,7 +53,7 @@ export function isObject(value: unknown): value is Types['object'] {
  * Parses JSON, returning undefined if it is invalid. The parse error is dropped because it quotes
  * the input, which may be secret.
  */
-export function jsonOf(text: string): unknown {
+export function tryParseJson(text: string): unknown {
   try {
     return JSON.parse(text)
   } catch {

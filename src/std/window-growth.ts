@@ -3,7 +3,7 @@ const WINDOW_ROUND_TRIPS = 4
 const GROWTH_FACTOR_MAX = 4
 
 /** A receive window, and its reader's throughput over the last window's worth of bytes. */
-export interface TimedWindow {
+export interface WindowSample {
   readonly sizeBytes: number
   readonly bytesMin: number
   readonly bytesMax: number
@@ -15,10 +15,10 @@ export interface TimedWindow {
  * Auto-tunes a receive window: returns how many bytes to grow it by, or a negative number to shrink
  * it. Shrinking starts late and is gradual.
  */
-export function windowGrowth(window: TimedWindow): number {
+export function windowGrowth(window: WindowSample): number {
   const { sizeBytes, bytesMin, bytesMax, bytesPerMs, rttMs } = window
-  const wantedBytes = Math.floor(bytesPerMs * rttMs * WINDOW_ROUND_TRIPS)
-  const growth = Math.min(wantedBytes, GROWTH_FACTOR_MAX * sizeBytes, bytesMax) - sizeBytes
+  const targetBytes = Math.floor(bytesPerMs * rttMs * WINDOW_ROUND_TRIPS)
+  const growth = Math.min(targetBytes, GROWTH_FACTOR_MAX * sizeBytes, bytesMax) - sizeBytes
   if (growth >= 0) return growth
-  return wantedBytes < sizeBytes / 4 ? -Math.min(sizeBytes - bytesMin, sizeBytes >>> 2) : 0
+  return targetBytes < sizeBytes / 4 ? -Math.min(sizeBytes - bytesMin, sizeBytes >>> 2) : 0
 }

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import { SecretText } from '../config/schema/secret-text.ts'
-import { collectorOf, queueLimitsOf, sampleRateOf } from './environment.ts'
+import { resolveCollector, resolveQueueLimits, resolveSampleRate } from './environment.ts'
 import { parseHeaders } from './settings.ts'
-import { warnOfUnsupportedVariables } from './unsupported-variables.ts'
+import { warnAboutUnsupportedVariables } from './unsupported-variables.ts'
 
 const config = (endpoint: string, headers = '') => ({
   endpoint,
@@ -12,13 +12,13 @@ const config = (endpoint: string, headers = '') => ({
 })
 
 test('tracing is disabled if no collector is configured', () => {
-  expect(collectorOf(config(''), {})).toBeUndefined()
+  expect(resolveCollector(config(''), {})).toBeUndefined()
 })
 
 test.each(['http://collector:4318', 'http://collector:4318/', 'http://collector:4318/v1/traces'])(
   'tracing: accepts the collector endpoint %s',
   (endpoint) => {
-    const collector = collectorOf(config(endpoint, 'a=1, b=x%20y=z'), {})
+    const collector = resolveCollector(config(endpoint, 'a=1, b=x%20y=z'), {})
     expect(collector).toMatchObject({
       url: 'http://collector:4318/v1/traces',
       headers: { a: '1', b: 'x y=z' },
@@ -29,13 +29,13 @@ test.each(['http://collector:4318', 'http://collector:4318/', 'http://collector:
 test('tracing: the standard OTEL_* variables enable and disable tracing', () => {
   const OTEL_EXPORTER_OTLP_ENDPOINT = 'http://collector:4318'
   const none = config('')
-  expect(collectorOf(none, { OTEL_EXPORTER_OTLP_ENDPOINT })?.url).toBe(
+  expect(resolveCollector(none, { OTEL_EXPORTER_OTLP_ENDPOINT })?.url).toBe(
     'http://collector:4318/v1/traces',
   )
   const off = { OTEL_EXPORTER_OTLP_ENDPOINT, OTEL_TRACES_EXPORTER: 'none' }
-  expect(collectorOf(none, off)).toBeUndefined()
-  expect(collectorOf(config('http://a'), { OTEL_SDK_DISABLED: 'true' })).toBeUndefined()
-  expect(collectorOf(none, { OTEL_EXPORTER_OTLP_ENDPOINT: 'nonsense' })).toBeUndefined()
+  expect(resolveCollector(none, off)).toBeUndefined()
+  expect(resolveCollector(config('http://a'), { OTEL_SDK_DISABLED: 'true' })).toBeUndefined()
+  expect(resolveCollector(none, { OTEL_EXPORTER_OTLP_ENDPOINT: 'nonsense' })).toBeUndefined()
 })
 
 test.each([
@@ -46,15 +46,15 @@ test.each([
   [undefined, { OTEL_TRACES_SAMPLER: 'traceidratio', OTEL_TRACES_SAMPLER_ARG: '0.2' }, 0.2],
   [undefined, { OTEL_TRACES_SAMPLER: 'traceidratio', OTEL_TRACES_SAMPLER_ARG: '7' }, 0.01],
 ])('tracing: sample_rate %s with environment %o resolves to %d', (sampleRate, env, rate) => {
-  expect(sampleRateOf({ sampleRate }, env)).toBe(rate)
+  expect(resolveSampleRate({ sampleRate }, env)).toBe(rate)
 })
 
 test('tracing: the batch size is capped at the queue size', () => {
-  expect(queueLimitsOf({ OTEL_BSP_MAX_QUEUE_SIZE: '100' })).toMatchObject({
+  expect(resolveQueueLimits({ OTEL_BSP_MAX_QUEUE_SIZE: '100' })).toMatchObject({
     spansMax: 100,
     batchMax: 100,
   })
-  expect(queueLimitsOf({ OTEL_BSP_MAX_QUEUE_SIZE: '-1' }).spansMax).toBeGreaterThan(100)
+  expect(resolveQueueLimits({ OTEL_BSP_MAX_QUEUE_SIZE: '-1' }).spansMax).toBeGreaterThan(100)
 })
 
 test.each(['a', '=1', 'a b=1', 'a=%', 'a=%0A', 'a=b\nc=d'])(
@@ -74,7 +74,7 @@ test('tracing: settings override trace-specific variables, which override generi
     OTEL_EXPORTER_OTLP_TRACES_COMPRESSION: '',
     OTEL_EXPORTER_OTLP_CERTIFICATE: 'ca.pem',
   }
-  expect(collectorOf(config('', 'C=3'), env)).toEqual({
+  expect(resolveCollector(config('', 'C=3'), env)).toEqual({
     url: 'http://traces/in',
     headers: { a: '1', b: '2', c: '3' },
     isCompressed: true,
@@ -85,7 +85,7 @@ test('tracing: settings override trace-specific variables, which override generi
 function warned(endpoint: string, env: Record<string, string>): unknown[] {
   const variables: unknown[] = []
   const warn = (_text, fields) => void variables.push(fields.variable)
-  warnOfUnsupportedVariables({ endpoint }, { warn }, env)
+  warnAboutUnsupportedVariables({ endpoint }, { warn }, env)
   return variables
 }
 

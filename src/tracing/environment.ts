@@ -27,48 +27,48 @@ const TRACES_PATH = '/v1/traces'
  * Resolves the collector from the settings, falling back to the environment. Returns undefined if
  * tracing is disabled.
  */
-export function collectorOf(
+export function resolveCollector(
   { endpoint, headers }: TracingConfig,
   env: Environment = process.env,
 ): Collector | undefined {
-  if (isTurnedOff({ endpoint }, env)) return undefined
-  const url = endpoint === '' ? inheritedUrl(env) : tracesUrl(endpoint)
+  if (isTracingDisabled({ endpoint }, env)) return undefined
+  const url = endpoint === '' ? getUrlFromEnv(env) : toTracesUrl(endpoint)
   if (!isHttpUrl(url)) return undefined
-  const inherited = [env['OTEL_EXPORTER_OTLP_HEADERS'], env['OTEL_EXPORTER_OTLP_TRACES_HEADERS']]
-  const fields = [...inherited, headers.reveal()]
+  const envHeaders = [env['OTEL_EXPORTER_OTLP_HEADERS'], env['OTEL_EXPORTER_OTLP_TRACES_HEADERS']]
+  const headerEntries = [...envHeaders, headers.reveal()]
     .flatMap((text = '') => text.split(','))
     .flatMap((pair) => Object.entries(parseHeaders(pair) ?? {}))
   return {
     url,
-    headers: Object.fromEntries(fields.map(([name, value]) => [name.toLowerCase(), value])),
-    isCompressed: wordOf(exporterValue(env, 'COMPRESSION')) === 'gzip',
+    headers: Object.fromEntries(headerEntries.map(([name, value]) => [name.toLowerCase(), value])),
+    isCompressed: normalizeEnumValue(readExporterVariable(env, 'COMPRESSION')) === 'gzip',
     tls: {
-      rootCas: exporterValue(env, 'CERTIFICATE'),
-      cert: exporterValue(env, 'CLIENT_CERTIFICATE'),
-      key: exporterValue(env, 'CLIENT_KEY'),
+      rootCas: readExporterVariable(env, 'CERTIFICATE'),
+      cert: readExporterVariable(env, 'CLIENT_CERTIFICATE'),
+      key: readExporterVariable(env, 'CLIENT_KEY'),
     },
   }
 }
 
 /** Returns whether the environment explicitly disables tracing. */
-export function isTurnedOff(
+export function isTracingDisabled(
   { endpoint }: Pick<TracingConfig, 'endpoint'>,
   env: Environment,
 ): boolean {
-  if (wordOf(env['OTEL_SDK_DISABLED']) === 'true') return true
-  return endpoint === '' && wordOf(env['OTEL_TRACES_EXPORTER']) === 'none'
+  if (normalizeEnumValue(env['OTEL_SDK_DISABLED']) === 'true') return true
+  return endpoint === '' && normalizeEnumValue(env['OTEL_TRACES_EXPORTER']) === 'none'
 }
 
 /**
  * Reads an exporter variable. The trace-specific variable takes precedence over the generic one,
  * and an empty value counts as unset.
  */
-export function exporterValue(env: Environment, name: string): string {
+export function readExporterVariable(env: Environment, name: string): string {
   return env[`OTEL_EXPORTER_OTLP_TRACES_${name}`] || env[`OTEL_EXPORTER_OTLP_${name}`] || ''
 }
 
 /** Normalizes an enum value, which the OpenTelemetry specification treats as case-insensitive. */
-export function wordOf(value: string | undefined): string {
+export function normalizeEnumValue(value: string | undefined): string {
   return (value ?? '').trim().toLowerCase()
 }
 
@@ -77,45 +77,45 @@ export function isHttpUrl(text: string): boolean {
 }
 
 /** Parses a positive integer small enough to use as a timer delay. Returns undefined otherwise. */
-export function countOf(value: string | undefined): number | undefined {
+export function parsePositiveInt(value: string | undefined): number | undefined {
   const count = Number(value)
   return Number.isInteger(count) && count > 0 && count < 2 ** 31 ? count : undefined
 }
 
 /** The trace-specific endpoint is used as is. The generic endpoint gets `/v1/traces` appended. */
-function inheritedUrl(env: Environment): string {
+function getUrlFromEnv(env: Environment): string {
   const base = env['OTEL_EXPORTER_OTLP_ENDPOINT'] ?? ''
   return env['OTEL_EXPORTER_OTLP_TRACES_ENDPOINT'] || base.replace(/\/$/, '') + TRACES_PATH
 }
 
 /** Appends the OTLP traces path unless the endpoint already includes it. */
-function tracesUrl(endpoint: string): string {
+function toTracesUrl(endpoint: string): string {
   const base = endpoint.replace(/\/+$/, '')
   return base.endsWith(TRACES_PATH) ? base : base + TRACES_PATH
 }
 
 /** Resolves the sample rate from the settings, falling back to the environment. */
-export function sampleRateOf(
+export function resolveSampleRate(
   { sampleRate }: Pick<TracingConfig, 'sampleRate'>,
   env: Environment = process.env,
 ): number {
   if (sampleRate !== undefined) return sampleRate
-  const sampler = wordOf(env['OTEL_TRACES_SAMPLER']).replace(/^parentbased_/, '')
+  const sampler = normalizeEnumValue(env['OTEL_TRACES_SAMPLER']).replace(/^parentbased_/, '')
   if (sampler === 'always_on') return 1
   if (sampler === 'always_off') return 0
   const rate = sampler === 'traceidratio' ? Number(env['OTEL_TRACES_SAMPLER_ARG'] || 1) : NaN
   return rate >= 0 && rate <= 1 ? rate : DEFAULT_SAMPLE_RATE
 }
 
-export function queueLimitsOf(env: Environment = process.env): QueueLimits {
-  const spansMax = countOf(env['OTEL_BSP_MAX_QUEUE_SIZE']) ?? 16_384
+export function resolveQueueLimits(env: Environment = process.env): QueueLimits {
+  const spansMax = parsePositiveInt(env['OTEL_BSP_MAX_QUEUE_SIZE']) ?? 16_384
   return {
     spansMax,
-    batchMax: Math.min(spansMax, countOf(env['OTEL_BSP_MAX_EXPORT_BATCH_SIZE']) ?? 2_048),
-    delayMs: countOf(env['OTEL_BSP_SCHEDULE_DELAY']) ?? 5_000,
+    batchMax: Math.min(spansMax, parsePositiveInt(env['OTEL_BSP_MAX_EXPORT_BATCH_SIZE']) ?? 2_048),
+    delayMs: parsePositiveInt(env['OTEL_BSP_SCHEDULE_DELAY']) ?? 5_000,
     timeoutMs: Math.min(
-      countOf(exporterValue(env, 'TIMEOUT')) ?? 10_000,
-      countOf(env['OTEL_BSP_EXPORT_TIMEOUT']) ?? 30_000,
+      parsePositiveInt(readExporterVariable(env, 'TIMEOUT')) ?? 10_000,
+      parsePositiveInt(env['OTEL_BSP_EXPORT_TIMEOUT']) ?? 30_000,
     ),
   }
 }
@@ -127,7 +127,7 @@ const KNOWN_METHODS = 'CONNECT,DELETE,GET,HEAD,OPTIONS,PATCH,POST,PUT,QUERY,TRAC
  * Returns the HTTP methods that spans report by name (case-sensitive). The environment variable
  * replaces the default list.
  */
-export function knownMethodsOf(env: Environment = process.env): ReadonlySet<string> {
+export function resolveKnownMethods(env: Environment = process.env): ReadonlySet<string> {
   const list = env['OTEL_INSTRUMENTATION_HTTP_KNOWN_METHODS'] || KNOWN_METHODS
   return new Set(list.split(',').map((method) => method.trim()))
 }

@@ -1,4 +1,4 @@
-import { detached } from '../log/detached.ts'
+import { copyString } from '../log/copy-string.ts'
 import { ProtobufWriter } from './protobuf-writer.ts'
 import type { Span, SpanAttributes } from './span.ts'
 
@@ -36,7 +36,7 @@ const ANY_VALUE = { text: 0x0a, bool: 0x10, int: 0x18, double: 0x21 } as const
 type Value = SpanAttributes[string]
 
 /** Maximum number of encoded values cached per attribute. */
-const KNOWN_VALUES_MAX = 256
+const CACHED_VALUES_MAX = 256
 
 const KINDS = { server: 2, client: 3 } as const
 const STATUS_ERROR = 2
@@ -44,10 +44,10 @@ const TWO_32 = 2 ** 32
 /** Size of the length prefix for a typical span. */
 const SPAN_LENGTH_BYTES = 2
 /** Upper bound for the tags and length prefixes of the two messages that wrap the spans. */
-const HEADERS_BYTES_MAX = 12
+const WRAPPER_BYTES_MAX = 12
 
 /** Maximum length of an attribute value or error message, since clients control some of them. */
-const TEXT_MAX = 1_024
+const STRING_LENGTH_MAX = 1_024
 
 /**
  * Buffers the spans of one resource. Each span is encoded as soon as it ends, so queued spans cause
@@ -58,26 +58,26 @@ export class OtlpSpans {
   private readonly scope: Uint8Array
   private readonly spans = new ProtobufWriter()
   /** Cache of encoded attributes by name and value, since most spans repeat the same ones. */
-  private readonly known = new Map<string, Map<Value, Uint8Array>>()
-  private readonly common = new WeakMap<SpanAttributes, Uint8Array>()
-  private traceId = ''
+  private readonly attributeCache = new Map<string, Map<Value, Uint8Array>>()
+  private readonly sharedAttributeCache = new WeakMap<SpanAttributes, Uint8Array>()
+  private lastTraceId = ''
   /** The last trace id, encoded with its tag and length prefix. */
   private readonly encodedTraceId = new Uint8Array(18)
 
   constructor({ resource, version }: SpanOrigin) {
-    const program = new ProtobufWriter()
-    const described = program.open(RESOURCE_SPANS.resource)
+    const resourceWriter = new ProtobufWriter()
+    const resourceStart = resourceWriter.open(RESOURCE_SPANS.resource)
     for (const [name, value] of Object.entries(resource)) {
-      writeAttribute(program, RESOURCE.attributes, name, value)
+      writeAttribute(resourceWriter, RESOURCE.attributes, name, value)
     }
-    program.close(described)
-    this.resource = program.bytes
-    const library = new ProtobufWriter()
-    const scope = library.open(SCOPE_SPANS.scope)
-    library.text(SCOPE.name, 'piko')
-    library.text(SCOPE.version, version)
-    library.close(scope)
-    this.scope = library.bytes
+    resourceWriter.close(resourceStart)
+    this.resource = resourceWriter.bytes
+    const scopeWriter = new ProtobufWriter()
+    const scopeStart = scopeWriter.open(SCOPE_SPANS.scope)
+    scopeWriter.text(SCOPE.name, 'piko')
+    scopeWriter.text(SCOPE.version, version)
+    scopeWriter.close(scopeStart)
+    this.scope = scopeWriter.bytes
   }
 
   add(span: Span): void {
@@ -86,7 +86,7 @@ export class OtlpSpans {
     this.addTraceId(span.traceId)
     spans.hex(SPAN.spanId, span.spanId)
     if (span.parentId !== '') spans.hex(SPAN.parentSpanId, span.parentId)
-    spans.text(SPAN.name, cut(span.name))
+    spans.text(SPAN.name, truncate(span.name))
     spans.int(SPAN.kind, KINDS[span.kind])
     writeTime(spans, SPAN.startTime, span.startMs)
     writeTime(spans, SPAN.endTime, span.endMs)
@@ -94,7 +94,7 @@ export class OtlpSpans {
     for (const name in span.attributes) this.addAttribute(name, span.attributes[name] as Value)
     if (span.error !== undefined) {
       const status = spans.open(SPAN.status)
-      spans.text(STATUS.message, cut(span.error))
+      spans.text(STATUS.message, truncate(span.error))
       spans.int(STATUS.code, STATUS_ERROR)
       spans.close(status)
     }
@@ -103,72 +103,73 @@ export class OtlpSpans {
 
   /** Upper bound on the number of bytes that `moveTo` writes. */
   get byteLength(): number {
-    return this.resource.length + this.scope.length + this.spans.byteLength + HEADERS_BYTES_MAX
+    return this.resource.length + this.scope.length + this.spans.byteLength + WRAPPER_BYTES_MAX
   }
 
   /** Moves the buffered spans, if any, into an export request. */
   moveTo(request: ProtobufWriter): void {
     if (this.spans.byteLength === 0) return
-    const program = request.open(REQUEST.resourceSpans)
+    const resourceSpansStart = request.open(REQUEST.resourceSpans)
     request.raw(this.resource)
-    const spans = request.open(RESOURCE_SPANS.scopeSpans)
+    const scopeSpansStart = request.open(RESOURCE_SPANS.scopeSpans)
     request.raw(this.scope)
     request.raw(this.spans.bytes)
     this.spans.clear()
     // Clear full caches, so that values that never repeat (such as paths) do not crowd out others.
-    for (const values of this.known.values()) if (values.size === KNOWN_VALUES_MAX) values.clear()
-    request.close(spans)
-    request.close(program)
+    for (const values of this.attributeCache.values())
+      if (values.size === CACHED_VALUES_MAX) values.clear()
+    request.close(scopeSpansStart)
+    request.close(resourceSpansStart)
   }
 
   /** Reuses the encoded trace id if possible, since consecutive spans usually share a trace. */
   private addTraceId(traceId: string): void {
     const { spans } = this
-    if (traceId === this.traceId) return spans.raw(this.encodedTraceId)
+    if (traceId === this.lastTraceId) return spans.raw(this.encodedTraceId)
     spans.hex(SPAN.traceId, traceId)
     spans.copyLast(this.encodedTraceId)
-    this.traceId = traceId
+    this.lastTraceId = traceId
   }
 
   private addCommon(attributes: SpanAttributes): void {
-    const { spans, common } = this
-    const encoded = common.get(attributes)
+    const { spans, sharedAttributeCache } = this
+    const encoded = sharedAttributeCache.get(attributes)
     if (encoded !== undefined) return spans.raw(encoded)
     const start = spans.byteLength
     for (const name in attributes) {
       writeAttribute(spans, SPAN.attributes, name, attributes[name] as Value)
     }
-    common.set(attributes, Uint8Array.from(spans.bytes.subarray(start)))
+    sharedAttributeCache.set(attributes, Uint8Array.from(spans.bytes.subarray(start)))
   }
 
   private addAttribute(name: string, value: Value): void {
-    const { spans, known } = this
-    let values = known.get(name)
-    if (values === undefined) known.set(name, (values = new Map()))
+    const { spans, attributeCache } = this
+    let values = attributeCache.get(name)
+    if (values === undefined) attributeCache.set(name, (values = new Map()))
     const encoded = values.get(value)
     if (encoded !== undefined) return spans.raw(encoded)
     const start = spans.byteLength
     writeAttribute(spans, SPAN.attributes, name, value)
-    if (values.size === KNOWN_VALUES_MAX) return
-    const ownValue = typeof value === 'string' ? detached(value) : value
-    values.set(ownValue, Uint8Array.from(spans.bytes.subarray(start)))
+    if (values.size === CACHED_VALUES_MAX) return
+    const cacheKey = typeof value === 'string' ? copyString(value) : value
+    values.set(cacheKey, Uint8Array.from(spans.bytes.subarray(start)))
   }
 }
 
 function writeAttribute(writer: ProtobufWriter, tag: number, name: string, value: Value): void {
   const attribute = writer.open(tag)
   writer.text(KEY_VALUE.key, name)
-  const any = writer.open(KEY_VALUE.value)
-  if (typeof value === 'string') writer.text(ANY_VALUE.text, cut(value))
+  const valueStart = writer.open(KEY_VALUE.value)
+  if (typeof value === 'string') writer.text(ANY_VALUE.text, truncate(value))
   else if (typeof value === 'boolean') writer.int(ANY_VALUE.bool, Number(value))
   else if (Number.isSafeInteger(value) && value >= 0) writer.int(ANY_VALUE.int, value)
   else writer.double(ANY_VALUE.double, value)
-  writer.close(any)
+  writer.close(valueStart)
   writer.close(attribute)
 }
 
-function cut(text: string): string {
-  return text.length > TEXT_MAX ? text.slice(0, TEXT_MAX) : text
+function truncate(text: string): string {
+  return text.length > STRING_LENGTH_MAX ? text.slice(0, STRING_LENGTH_MAX) : text
 }
 
 /** Nanoseconds since 1970, which exceed the whole numbers of JavaScript, in two halves. */

@@ -19,8 +19,8 @@ const FIXED_BYTES = new Map([
  *     1: partial_success { 1: rejected_spans, 2: error_message }
  */
 export function readPartialSuccess(body: Buffer): PartialSuccess {
-  const partial = fieldsOf(body).get(1)
-  const fields = typeof partial === 'object' ? fieldsOf(partial) : undefined
+  const partial = parseFields(body).get(1)
+  const fields = typeof partial === 'object' ? parseFields(partial) : undefined
   const [rejected, message] = [fields?.get(1), fields?.get(2)]
   return {
     // Negative numbers are encoded as values of 2⁶³ and above.
@@ -33,26 +33,26 @@ export function readPartialSuccess(body: Buffer): PartialSuccess {
  * Parses the varint and length-delimited fields of a protobuf message, stopping at the first
  * malformed field.
  */
-function fieldsOf(message: Buffer): ReadonlyMap<number, number | Buffer> {
+function parseFields(message: Buffer): ReadonlyMap<number, number | Buffer> {
   const fields = new Map<number, number | Buffer>()
-  let at = 0
-  const varint = (): number => {
+  let offset = 0
+  const readVarint = (): number => {
     let value = 0
-    for (let shift = 0; shift < 70 && at < message.length; shift += 7) {
-      const byte = message[at++] as number
+    for (let shift = 0; shift < 70 && offset < message.length; shift += 7) {
+      const byte = message[offset++] as number
       value += (byte & 0x7f) * 2 ** shift
       if (byte < 0x80) return value
     }
     return Number.NaN
   }
-  while (at < message.length) {
-    const tag = varint()
+  while (offset < message.length) {
+    const tag = readVarint()
     const [field, type] = [Math.floor(tag / 8), tag % 8]
-    const value = type === VARINT || type === BYTES ? varint() : (FIXED_BYTES.get(type) ?? NaN)
-    if (Number.isNaN(value) || (type !== VARINT && at + value > message.length)) break
+    const value = type === VARINT || type === BYTES ? readVarint() : (FIXED_BYTES.get(type) ?? NaN)
+    if (Number.isNaN(value) || (type !== VARINT && offset + value > message.length)) break
     if (type === VARINT) fields.set(field, value)
-    if (type === BYTES) fields.set(field, message.subarray(at, at + value))
-    if (type !== VARINT) at += value
+    if (type === BYTES) fields.set(field, message.subarray(offset, offset + value))
+    if (type !== VARINT) offset += value
   }
   return fields
 }

@@ -1,20 +1,20 @@
-import { detached } from '../log/detached.ts'
+import { copyString } from '../log/copy-string.ts'
 import { BoundedMap } from '../std/bounded-map.ts'
-import { knownMethodsOf } from './environment.ts'
+import { resolveKnownMethods } from './environment.ts'
 import type { SpanAttributes } from './span.ts'
 
 /** The cache must be bounded because clients control the request method. */
-const KNOWN_MAX = 1_024
+const CACHE_SIZE_MAX = 1_024
 
 /** The request properties shared by several spans. */
-export interface DescribedRequest {
+export interface RequestSummary {
   readonly endpointId: string
   readonly method: string
   /** 0 if there was no response. */
   readonly status: number
 }
 
-interface KnownRequest extends DescribedRequest {
+interface CacheEntry extends RequestSummary {
   readonly attributes: SpanAttributes
 }
 
@@ -24,18 +24,19 @@ interface KnownRequest extends DescribedRequest {
  */
 export class RequestAttributes {
   /** Attributes included in every span. */
-  private readonly program: SpanAttributes
-  private readonly methods = knownMethodsOf()
-  private readonly known = new BoundedMap<string, KnownRequest>(KNOWN_MAX)
+  private readonly baseAttributes: SpanAttributes
+  private readonly methods = resolveKnownMethods()
+  private readonly cache = new BoundedMap<string, CacheEntry>(CACHE_SIZE_MAX)
   /** The most recent entry, since several spans of one request look up the same attributes. */
-  private last: KnownRequest | undefined
+  private last: CacheEntry | undefined
 
-  constructor(program: SpanAttributes = {}) {
-    this.program = program
+  constructor(baseAttributes: SpanAttributes = {}) {
+    this.baseAttributes = baseAttributes
   }
 
-  of(request: DescribedRequest): SpanAttributes {
-    if (this.last === undefined || !isSame(this.last, request)) this.last = this.find(request)
+  get(request: RequestSummary): SpanAttributes {
+    if (this.last === undefined || !isSameRequest(this.last, request))
+      this.last = this.getOrCreate(request)
     return this.last.attributes
   }
 
@@ -43,7 +44,7 @@ export class RequestAttributes {
    * Returns the span name for a request. Unknown methods become `HTTP`, because backends index span
    * names and clients must not control them.
    */
-  nameOf(method: string): string {
+  getSpanName(method: string): string {
     return this.methods.has(method) ? method : 'HTTP'
   }
 
@@ -52,24 +53,24 @@ export class RequestAttributes {
     return { 'http.request.method': '_OTHER', 'http.request.method_original': method }
   }
 
-  private find(request: DescribedRequest): KnownRequest {
+  private getOrCreate(request: RequestSummary): CacheEntry {
     const { status } = request
     const key = `${status} ${request.method} ${request.endpointId}`
-    const known = this.known.get(key)
-    if (known !== undefined) return known
-    const [endpointId, method] = [detached(request.endpointId), detached(request.method)]
+    const cached = this.cache.get(key)
+    if (cached !== undefined) return cached
+    const [endpointId, method] = [copyString(request.endpointId), copyString(request.method)]
     const attributes: SpanAttributes = {
-      ...this.program,
+      ...this.baseAttributes,
       'piko.endpoint': endpointId,
       ...this.methodAttributes(method),
       ...(status !== 0 && { 'http.response.status_code': status }),
     }
-    const found = { endpointId, method, status, attributes }
-    this.known.set(key, found)
-    return found
+    const entry = { endpointId, method, status, attributes }
+    this.cache.set(key, entry)
+    return entry
   }
 }
 
-function isSame(a: DescribedRequest, b: DescribedRequest): boolean {
+function isSameRequest(a: RequestSummary, b: RequestSummary): boolean {
   return a.status === b.status && a.endpointId === b.endpointId && a.method === b.method
 }

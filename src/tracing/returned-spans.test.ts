@@ -2,10 +2,10 @@ import { expect, test } from 'vitest'
 import { RequestAttributes } from './request-attributes.ts'
 import {
   formatServiceCall,
-  RETURNED_BYTES_MAX,
-  ReturnedCall,
+  SPAN_LINE_BYTES_MAX,
+  ServiceCallParser,
   type ServiceCall,
-  spansOf,
+  buildAgentSpans,
 } from './returned-spans.ts'
 
 const CALL: ServiceCall = {
@@ -19,20 +19,20 @@ const CALL: ServiceCall = {
 }
 
 test.each([CALL, { ...CALL, status: 0, error: 'connection refused' }])(
-  'ReturnedCall: parses what the agent wrote, however it is split into chunks',
+  'ServiceCallParser: parses what the agent wrote, however it is split into chunks',
   (call) => {
     const line = formatServiceCall(call)
-    expect(new ReturnedCall().push(line)).toEqual(call)
-    const inPieces = new ReturnedCall()
+    expect(new ServiceCallParser().push(line)).toEqual(call)
+    const inPieces = new ServiceCallParser()
     for (const byte of line.subarray(0, -1)) expect(inPieces.push(Uint8Array.of(byte))).toBe('more')
     expect(inPieces.push(line.subarray(-1))).toEqual(call)
   },
 )
 
-test('ReturnedCall: an error message is truncated and kept on one line', () => {
+test('ServiceCallParser: an error message is truncated and kept on one line', () => {
   const line = formatServiceCall({ ...CALL, error: `é\n${'a'.repeat(5_000)}` })
-  expect(line.length).toBeLessThan(RETURNED_BYTES_MAX)
-  expect(new ReturnedCall().push(line)).toEqual({ ...CALL, error: `é ${'a'.repeat(254)}` })
+  expect(line.length).toBeLessThan(SPAN_LINE_BYTES_MAX)
+  expect(new ServiceCallParser().push(line)).toEqual({ ...CALL, error: `é ${'a'.repeat(254)}` })
 })
 
 const WELL_FORMED = Buffer.from(formatServiceCall(CALL)).toString()
@@ -47,19 +47,23 @@ test.each([
   WELL_FORMED.replace('12345', '1e9'),
   WELL_FORMED.replace('::1', ''),
   WELL_FORMED + WELL_FORMED,
-])('ReturnedCall: rejects the malformed line %j', (text) => {
-  expect(new ReturnedCall().push(Buffer.from(text))).toBeUndefined()
+])('ServiceCallParser: rejects the malformed line %j', (text) => {
+  expect(new ServiceCallParser().push(Buffer.from(text))).toBeUndefined()
 })
 
-test('ReturnedCall: rejects an unterminated line at the length limit', () => {
-  const returned = new ReturnedCall()
-  expect(returned.push(Buffer.alloc(RETURNED_BYTES_MAX, 'a'))).toBe('more')
+test('ServiceCallParser: rejects an unterminated line at the length limit', () => {
+  const returned = new ServiceCallParser()
+  expect(returned.push(Buffer.alloc(SPAN_LINE_BYTES_MAX, 'a'))).toBe('more')
   expect(returned.push(Buffer.from('a'))).toBeUndefined()
 })
 
-test('spansOf: the service span is a child of the agent span and records the service address', () => {
+test('buildAgentSpans: the service span is a child of the agent span and records the service address', () => {
   const request = { traceId: 'a'.repeat(32), startMs: 1_000, endpointId: 'e', method: 'GET' }
-  const [agent, service] = spansOf({ ...CALL, status: 503 }, request, new RequestAttributes())
+  const [agent, service] = buildAgentSpans(
+    { ...CALL, status: 503 },
+    request,
+    new RequestAttributes(),
+  )
   expect(agent).toMatchObject({ name: 'agent', parentId: CALL.parentId, error: 'status 503' })
   expect(service).toMatchObject({
     name: 'service',

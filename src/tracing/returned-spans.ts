@@ -20,21 +20,21 @@ export interface ServiceCall {
 }
 
 /** The request details known to both the node and the agent. */
-interface CalledRequest {
+interface TracedRequest {
   readonly traceId: string
   readonly startMs: number
   readonly endpointId: string
   readonly method: string
 }
 
-export function spansOf(
+export function buildAgentSpans(
   call: ServiceCall,
-  { traceId, startMs, endpointId, method }: CalledRequest,
+  { traceId, startMs, endpointId, method }: TracedRequest,
   attributes: RequestAttributes,
 ): readonly [Span, Span] {
   const { status, service, error = status >= 500 ? `status ${status}` : undefined } = call
   const endMs = startMs + call.durationMs
-  const common = attributes.of({ endpointId, method, status })
+  const common = attributes.get({ endpointId, method, status })
   return [
     {
       traceId,
@@ -64,8 +64,8 @@ export function spansOf(
 }
 
 /** Maximum line length, including the newline. */
-export const RETURNED_BYTES_MAX = 2_048
-const ERROR_MAX = 256
+export const SPAN_LINE_BYTES_MAX = 2_048
+const ERROR_LENGTH_MAX = 256
 const LF = 0x0a
 
 /** Matches the ids of the parent span, the agent span and the service span. */
@@ -87,7 +87,7 @@ export function formatServiceCall(call: ServiceCall): Uint8Array {
   const { parentId, agentId, serviceId, durationMs, service, status, error } = call
   const microseconds = Math.round(durationMs * 1_000)
   const ids = parentId + agentId + serviceId
-  const reason = error === undefined ? '' : error.slice(0, ERROR_MAX).replaceAll('\n', ' ')
+  const reason = error === undefined ? '' : error.slice(0, ERROR_LENGTH_MAX).replaceAll('\n', ' ')
   const line = `${ids} ${microseconds} ${status} ${service.port} ${service.host} ${reason}\n`
   return encodeLatin1(line)
 }
@@ -95,15 +95,15 @@ export function formatServiceCall(call: ServiceCall): Uint8Array {
 /**
  * Incrementally parses the line sent by an agent. The input is untrusted and may arrive in chunks.
  */
-export class ReturnedCall {
-  private held: Uint8Array | undefined
+export class ServiceCallParser {
+  private buffered: Uint8Array | undefined
 
   /** Returns the parsed call, `more` if the line is incomplete, or undefined if it is malformed. */
   push(bytes: Uint8Array): ServiceCall | 'more' | undefined {
-    const all = this.held === undefined ? bytes : Buffer.concat([this.held, bytes])
-    if (all.length > RETURNED_BYTES_MAX) return undefined
-    if (all.at(-1) === LF) return parseLine(decodeLatin1(all, 0, all.length))
-    this.held = Buffer.from(all)
+    const line = this.buffered === undefined ? bytes : Buffer.concat([this.buffered, bytes])
+    if (line.length > SPAN_LINE_BYTES_MAX) return undefined
+    if (line.at(-1) === LF) return parseLine(decodeLatin1(line, 0, line.length))
+    this.buffered = Buffer.from(line)
     return 'more'
   }
 }

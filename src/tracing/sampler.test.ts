@@ -17,10 +17,13 @@ function isSampled(isChosen: boolean, fields: string[], address: string): boolea
   return sampler.sample(fields, address) !== undefined
 }
 
-test.each([false, true])("Sampler: a trusted client's sampling decision overrides the rate (%s)", (is) => {
-  expect(isSampled(is, recorded, FRIEND)).toBe(true)
-  expect(isSampled(is, unrecorded, FRIEND)).toBe(false)
-})
+test.each([false, true])(
+  "Sampler: a trusted client's sampling decision overrides the rate (%s)",
+  (is) => {
+    expect(isSampled(is, recorded, FRIEND)).toBe(true)
+    expect(isSampled(is, unrecorded, FRIEND)).toBe(false)
+  },
+)
 
 test.each([false, true])(
   "Sampler: an untrusted client's sampling decision is ignored (%s)",

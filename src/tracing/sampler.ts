@@ -1,6 +1,6 @@
-import { type Fields, fieldValue } from '../http/fields.ts'
-import { NetworkSet } from '../net/limits/network-set.ts'
-import { isMarkedSampled, type TraceParent, traceParentOf } from './trace-context.ts'
+import { type RawHeaders, headerValue } from '../http/headers.ts'
+import { CidrSet } from '../net/limits/cidr-set.ts'
+import { isMarkedSampled, type TraceParent, getTraceParent } from './trace-context.ts'
 
 export interface SamplerOptions {
   /** Fraction of requests to sample, from 0 to 1. */
@@ -10,11 +10,11 @@ export interface SamplerOptions {
 }
 
 /** A decision to sample a request, with the parent span if the client sent one. */
-export interface Sampled {
+export interface SampledRequest {
   readonly parent: TraceParent | undefined
 }
 
-const WITHOUT_PARENT: Sampled = { parent: undefined }
+const WITHOUT_PARENT: SampledRequest = { parent: undefined }
 
 /**
  * Decides which requests are sampled. This runs for every request, so the common case costs only
@@ -22,8 +22,8 @@ const WITHOUT_PARENT: Sampled = { parent: undefined }
  */
 export class Sampler {
   private rate = 0
-  private trusted = new NetworkSet([])
-  private trustsSome = false
+  private trusted = new CidrSet([])
+  private hasTrustedClients = false
 
   constructor(options: SamplerOptions) {
     this.configure(options)
@@ -31,22 +31,22 @@ export class Sampler {
 
   configure({ sampleRate, trusted }: SamplerOptions): void {
     this.rate = sampleRate
-    this.trusted = new NetworkSet(trusted)
-    this.trustsSome = trusted.length > 0
+    this.trusted = new CidrSet(trusted)
+    this.hasTrustedClients = trusted.length > 0
   }
 
   /** Returns undefined if the request is not sampled. */
-  sample(fields: Readonly<Fields>, clientAddress: string): Sampled | undefined {
-    const isChosen = Math.random() < this.rate
-    if (!isChosen && !this.trustsSome) return undefined
-    const value = fieldValue(fields, 'traceparent')
-    if (value === undefined) return isChosen ? WITHOUT_PARENT : undefined
-    const wantsOther = isMarkedSampled(value) !== isChosen
-    const isFollowed = wantsOther && this.trusted.includes(clientAddress)
+  sample(headers: Readonly<RawHeaders>, clientAddress: string): SampledRequest | undefined {
+    const isSampledByRate = Math.random() < this.rate
+    if (!isSampledByRate && !this.hasTrustedClients) return undefined
+    const value = headerValue(headers, 'traceparent')
+    if (value === undefined) return isSampledByRate ? WITHOUT_PARENT : undefined
+    const clientDisagrees = isMarkedSampled(value) !== isSampledByRate
+    const clientOverrides = clientDisagrees && this.trusted.includes(clientAddress)
     // Most requests return here, before `traceparent` is parsed.
-    if (!isChosen && !isFollowed) return undefined
-    const parent = traceParentOf(fields)
-    if (parent === undefined) return isChosen ? WITHOUT_PARENT : undefined
-    return isChosen && isFollowed ? undefined : { parent }
+    if (!isSampledByRate && !clientOverrides) return undefined
+    const parent = getTraceParent(headers)
+    if (parent === undefined) return isSampledByRate ? WITHOUT_PARENT : undefined
+    return isSampledByRate && clientOverrides ? undefined : { parent }
   }
 }

@@ -2,27 +2,30 @@ import { orFile } from '../config/schema/file-fields.ts'
 import { impliedNumber } from '../config/schema/number-fields.ts'
 import { type ConfigOf, section } from '../config/schema/section.ts'
 import { secret, url } from '../config/schema/text-fields.ts'
-import { networks } from '../net/limits/settings.ts'
+import { cidrList } from '../net/limits/settings.ts'
 
 /** Fraction of requests sampled unless a setting or environment variable overrides it. */
 export const DEFAULT_SAMPLE_RATE = 0.01
 
-const fields = {
+const commonFields = {
   endpoint: url({
     ifEmpty: 'harmless',
     basic: true,
     help:
       'OTLP/HTTP collector to send spans to, such as http://collector:4318. If empty, ' +
-        'tracing is disabled unless OTEL_EXPORTER_OTLP_ENDPOINT is set.',
+      'tracing is disabled unless OTEL_EXPORTER_OTLP_ENDPOINT is set.',
   }),
   ...orFile(
     'headers',
     secret({
       ifEmpty: 'harmless',
-      help: 'Headers to send to the collector, for example for authentication: ' +
+      help:
+        'Headers to send to the collector, for example for authentication: ' +
         'Authorization=Bearer abc,X-Org=1.',
       check: (headers) =>
-        parseHeaders(headers.reveal()) === undefined ? 'headers must have the form name=value,…' : undefined,
+        parseHeaders(headers.reveal()) === undefined
+          ? 'headers must have the form name=value,…'
+          : undefined,
     }),
   ),
   sampleRate: impliedNumber({
@@ -37,24 +40,24 @@ const fields = {
 /** Tracing settings for a node, which makes the sampling decisions. */
 export const serverTracingSection = section(
   {
-    ...fields,
-    trust: networks({
+    ...commonFields,
+    trust: cidrList({
       ifEmpty: 'harmless',
       reload: true,
       help:
         'IP addresses or CIDR ranges of clients whose traceparent header decides whether ' +
-          'their requests are sampled. Addresses in proxy.trusted_proxies are always trusted.',
+        'their requests are sampled. Addresses in proxy.trusted_proxies are always trusted.',
     }),
   },
   { help: 'Which requests are traced, and where spans are exported.' },
 )
 
 /** Tracing settings for an agent that exports directly to a collector. */
-export const agentTracingSection = section(fields, {
+export const agentTracingSection = section(commonFields, {
   help:
     'Where the agent exports its spans. If no endpoint is set, the agent sends them to the ' +
-      'node, which exports them with its own. Requests sampled by the node are also sampled by ' +
-      'the agent.',
+    'node, which exports them with its own. Requests sampled by the node are also sampled by ' +
+    'the agent.',
 })
 
 export type TracingConfig = ConfigOf<typeof agentTracingSection>
@@ -66,14 +69,14 @@ export function parseHeaders(text: string): Readonly<Record<string, string>> | u
     if (pair.trim() === '') continue
     const match = /^\s*([!#$%&'*+.^_`|~0-9a-zA-Z-]+)\s*=\s*([\x20-\x7e]*?)\s*$/.exec(pair)
     if (match === null) return undefined
-    const value = decoded(match[2] as string)
+    const value = decodeHeaderValue(match[2] as string)
     if (value === undefined) return undefined
     headers[match[1] as string] = value
   }
   return headers
 }
 
-function decoded(text: string): string | undefined {
+function decodeHeaderValue(text: string): string | undefined {
   try {
     const value = decodeURIComponent(text)
     return /^[\x20-\x7e]*$/.test(value) ? value : undefined

@@ -1,25 +1,25 @@
 import { randomBytes } from 'node:crypto'
 import type { SpanContext } from './trace-context.ts'
 
-const STOCK_BYTES = 4_096
+const POOL_BYTES = 4_096
 
 /**
  * A pool of random hex digits for ids. Digits are generated in bulk, because generating and
  * encoding each id separately costs ten times as much. Copy an id before keeping it for long: it is
  * a slice of the pool and would keep the whole string in memory.
  */
-class RandomDigits {
-  private stock = ''
-  private used = 0
+class RandomHexPool {
+  private pool = ''
+  private offset = 0
 
   take(count: number): string {
-    if (this.used + count > this.stock.length) {
-      this.stock = randomBytes(STOCK_BYTES).toString('hex')
-      this.used = 0
+    if (this.offset + count > this.pool.length) {
+      this.pool = randomBytes(POOL_BYTES).toString('hex')
+      this.offset = 0
     }
-    const start = this.used
-    this.used += count
-    return this.stock.slice(start, this.used)
+    const start = this.offset
+    this.offset += count
+    return this.pool.slice(start, this.offset)
   }
 }
 
@@ -50,7 +50,7 @@ export interface SpanSink {
   add(span: Span): void
 }
 
-const DIGITS = new RandomDigits()
+const DIGITS = new RandomHexPool()
 
 export function newTraceId(): string {
   return DIGITS.take(32)

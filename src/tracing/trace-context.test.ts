@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { parseTraceparent, traceParentOf, withTraceparent } from './trace-context.ts'
+import { parseTraceparent, getTraceParent, withTraceparent } from './trace-context.ts'
 
 const TRACE = '4bf92f3577b34da6a3ce929d0e0e4736'
 const SPAN = '00f067aa0ba902b7'
@@ -32,8 +32,8 @@ test.each([
 })
 
 test('traceparent: a request with duplicate headers has no parent span', () => {
-  expect(traceParentOf(['Traceparent', VALID])?.traceId).toBe(TRACE)
-  expect(traceParentOf(['Traceparent', VALID, 'traceparent', VALID])).toBeUndefined()
+  expect(getTraceParent(['Traceparent', VALID])?.traceId).toBe(TRACE)
+  expect(getTraceParent(['Traceparent', VALID, 'traceparent', VALID])).toBeUndefined()
 })
 
 test('traceparent: replaces the header, and keeps tracestate only within the same trace', () => {

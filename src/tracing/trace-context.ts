@@ -1,4 +1,4 @@
-import { type Fields, fieldCount, fieldValue } from '../http/fields.ts'
+import { type RawHeaders, headerCount, headerValue } from '../http/headers.ts'
 
 /** The ids that identify a span (W3C Trace Context). */
 export interface SpanContext {
@@ -15,10 +15,10 @@ export interface TraceParent extends SpanContext {
 
 const TRACEPARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-[0-9a-f]{2}/
 const VERSION_0_LENGTH = 55
-const FLAGS_AT = 53
-const SAMPLED = 1
-const RANDOM = 2
-const FIRST_LETTER = 0x61
+const FLAGS_OFFSET = 53
+const SAMPLED_FLAG = 1
+const RANDOM_FLAG = 2
+const LOWERCASE_A = 0x61
 
 /**
  * Parses a `traceparent` header, or returns undefined if it is malformed. Versions after 00 may
@@ -40,7 +40,7 @@ export function parseTraceparent(value: string): TraceParent | undefined {
  */
 export function isMarkedSampled(value: string): boolean {
   const code = value.charCodeAt(VERSION_0_LENGTH - 1)
-  return (code & 1) === (code < FIRST_LETTER ? 1 : 0)
+  return (code & 1) === (code < LOWERCASE_A ? 1 : 0)
 }
 
 /**
@@ -50,16 +50,19 @@ export function isMarkedSampled(value: string): boolean {
  */
 export function formatTraceparent({ traceId, spanId }: SpanContext, replaced = ''): string {
   const isSameTrace = replaced !== '' && parseTraceparent(replaced)?.traceId === traceId
-  const given = isSameTrace ? Number.parseInt(replaced.slice(FLAGS_AT, VERSION_0_LENGTH), 16) : 0
+  const inheritedFlags = isSameTrace
+    ? Number.parseInt(replaced.slice(FLAGS_OFFSET, VERSION_0_LENGTH), 16)
+    : 0
   // Other flags from a later version have no meaning in version 00.
-  const flags = (replaced.startsWith('00') ? given : given & RANDOM) | SAMPLED
+  const flags =
+    (replaced.startsWith('00') ? inheritedFlags : inheritedFlags & RANDOM_FLAG) | SAMPLED_FLAG
   return `00-${traceId}-${spanId}-${flags.toString(16).padStart(2, '0')}`
 }
 
 /** Returns a request's parent span. Duplicate `traceparent` headers are treated as absent. */
-export function traceParentOf(fields: Readonly<Fields>): TraceParent | undefined {
-  const value = fieldValue(fields, 'traceparent')
-  if (value === undefined || fieldCount(fields, 'traceparent') > 1) return undefined
+export function getTraceParent(headers: Readonly<RawHeaders>): TraceParent | undefined {
+  const value = headerValue(headers, 'traceparent')
+  if (value === undefined || headerCount(headers, 'traceparent') > 1) return undefined
   return parseTraceparent(value)
 }
 
@@ -70,11 +73,11 @@ export function traceParentOf(fields: Readonly<Fields>): TraceParent | undefined
 export function withTraceparent(head: string, context: SpanContext, isSameTrace: boolean): string {
   const stale = isSameTrace ? /\r\ntraceparent:[^\r]*/gi : /\r\ntrace(?:parent|state):[^\r]*/gi
   const replaced = /\r\ntraceparent:[ \t]*(\S*)/i.exec(head)?.[1]
-  return withField(head.replace(stale, ''), 'traceparent', formatTraceparent(context, replaced))
+  return withHeader(head.replace(stale, ''), 'traceparent', formatTraceparent(context, replaced))
 }
 
 /** Inserts a header after the request line of a raw, possibly partial, request head. */
-export function withField(head: string, name: string, value: string): string {
+export function withHeader(head: string, name: string, value: string): string {
   const lineEnd = head.indexOf('\r\n') + 2
   return `${head.slice(0, lineEnd)}${name}: ${value}\r\n${head.slice(lineEnd)}`
 }

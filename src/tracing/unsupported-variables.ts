@@ -1,11 +1,11 @@
 import type { Logger } from '../log/logger.ts'
 import {
-  countOf,
+  parsePositiveInt,
   type Environment,
-  exporterValue,
+  readExporterVariable,
   isHttpUrl,
-  isTurnedOff,
-  wordOf,
+  isTracingDisabled,
+  normalizeEnumValue,
 } from './environment.ts'
 import { parseHeaders, type TracingConfig } from './settings.ts'
 
@@ -13,7 +13,7 @@ import { parseHeaders, type TracingConfig } from './settings.ts'
 type Rule = readonly [isSupported: (value: string) => boolean, supported: string]
 
 const ANY: Rule = [() => true, '']
-const COUNT: Rule = [(value) => countOf(value) !== undefined, 'a positive integer']
+const POSITIVE_INT: Rule = [(value) => parsePositiveInt(value) !== undefined, 'a positive integer']
 const SAMPLERS = ['always_on', 'always_off', 'traceidratio']
 
 /**
@@ -29,15 +29,15 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ['TRACES_EXPORTER', oneOf('otlp', 'none')],
   ['TRACES_SAMPLER', oneOf(...SAMPLERS, ...SAMPLERS.map((name) => `parentbased_${name}`))],
   ['TRACES_SAMPLER_ARG', [(value) => Number(value) >= 0 && Number(value) <= 1, '0 to 1']],
-  ['BSP_MAX_QUEUE_SIZE', COUNT],
-  ['BSP_MAX_EXPORT_BATCH_SIZE', COUNT],
-  ['BSP_SCHEDULE_DELAY', COUNT],
-  ['BSP_EXPORT_TIMEOUT', COUNT],
+  ['BSP_MAX_QUEUE_SIZE', POSITIVE_INT],
+  ['BSP_MAX_EXPORT_BATCH_SIZE', POSITIVE_INT],
+  ['BSP_SCHEDULE_DELAY', POSITIVE_INT],
+  ['BSP_EXPORT_TIMEOUT', POSITIVE_INT],
   ['EXPORTER_OTLP_ENDPOINT', [isHttpUrl, 'a URL with http:// or https://']],
   ['EXPORTER_OTLP_PROTOCOL', oneOf('http/protobuf')],
   ['EXPORTER_OTLP_COMPRESSION', oneOf('gzip', 'none')],
   ['EXPORTER_OTLP_HEADERS', [(value) => parseHeaders(value) !== undefined, 'name=value,…']],
-  ['EXPORTER_OTLP_TIMEOUT', COUNT],
+  ['EXPORTER_OTLP_TIMEOUT', POSITIVE_INT],
   ['EXPORTER_OTLP_CERTIFICATE', ANY],
   ['EXPORTER_OTLP_CLIENT_CERTIFICATE', ANY],
   ['EXPORTER_OTLP_CLIENT_KEY', ANY],
@@ -46,32 +46,33 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
 const UNKNOWN: Rule = [() => false, 'none: Piko does not read it']
 
 /** Matches variables for signals that Piko does not export, or for other languages' SDKs. */
-const FOR_OTHERS = /_(?:METRICS?|LOGS|LOGRECORD|BLRP|DOTNET|GO|JAVA|JAVAAGENT|PHP|PYTHON|RUBY)_/
+const UNRELATED_VARIABLE =
+  /_(?:METRICS?|LOGS|LOGRECORD|BLRP|DOTNET|GO|JAVA|JAVAAGENT|PHP|PYTHON|RUBY)_/
 
 /**
  * Logs a warning for each `OTEL_*` variable whose value Piko ignores, provided that tracing is
  * configured. Values are never logged, because some contain secrets.
  */
-export function warnOfUnsupportedVariables(
+export function warnAboutUnsupportedVariables(
   config: Pick<TracingConfig, 'endpoint'>,
   logger: Pick<Logger, 'warn'>,
   env: Environment = process.env,
 ): void {
-  const isWanted = config.endpoint !== '' || exporterValue(env, 'ENDPOINT') !== ''
-  if (!isWanted || isTurnedOff(config, env)) return
+  const isConfigured = config.endpoint !== '' || readExporterVariable(env, 'ENDPOINT') !== ''
+  if (!isConfigured || isTracingDisabled(config, env)) return
   for (const [variable, value = ''] of Object.entries(env)) {
-    if (!variable.startsWith('OTEL_') || value === '' || FOR_OTHERS.test(variable)) continue
+    if (!variable.startsWith('OTEL_') || value === '' || UNRELATED_VARIABLE.test(variable)) continue
     const name = variable.slice('OTEL_'.length).replace('_OTLP_TRACES_', '_OTLP_')
     const [isSupported, supported] = RULES.get(name) ?? UNKNOWN
     if (!isSupported(value)) logger.warn('unsupported value is ignored', { variable, supported })
   }
 }
 
-function oneOf(...words: readonly string[]): Rule {
-  return [(value) => words.includes(wordOf(value)), words.join(', ')]
+function oneOf(...values: readonly string[]): Rule {
+  return [(value) => values.includes(normalizeEnumValue(value)), values.join(', ')]
 }
 
-function listOf(...words: readonly string[]): Rule {
-  const [isWord, supported] = oneOf(...words)
-  return [(value) => value.split(',').every(isWord), supported]
+function listOf(...values: readonly string[]): Rule {
+  const [isSupportedItem, supported] = oneOf(...values)
+  return [(value) => value.split(',').every(isSupportedItem), supported]
 }

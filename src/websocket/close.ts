@@ -8,14 +8,14 @@ export interface Close {
 }
 
 /** Encodes a Close payload: the code without a reason, or empty for noStatus (RFC 6455 §5.5.1). */
-export function closePayload(closeCode: number): Uint8Array {
+export function encodeClosePayload(closeCode: number): Uint8Array {
   return closeCode === CloseCode.noStatus
     ? new Uint8Array(0)
     : Uint8Array.of(closeCode >>> 8, closeCode & 0xff)
 }
 
 /** Parses a Close payload, which is either empty or a code followed by a UTF-8 reason. */
-export function readClose(payload: Uint8Array): Close | WebSocketError {
+export function parseClosePayload(payload: Uint8Array): Close | WebSocketError {
   if (payload.length === 0) return { closeCode: CloseCode.noStatus, reason: '' }
   if (payload.length === 1) return violation('protocol', 'truncated close code')
   const closeCode = ((payload[0] as number) << 8) | (payload[1] as number)

@@ -1,5 +1,5 @@
 import { assert, unreachable } from '../std/assert.ts'
-import { readClose } from './close.ts'
+import { parseClosePayload } from './close.ts'
 import { violation, WebSocketError } from './error.ts'
 import {
   CONTROL_BIT,
@@ -64,7 +64,7 @@ export class WebSocketDecoder {
   private readonly peerMasks: boolean
   private readonly messageBytesMax: number
   private state: State = 'lead'
-  private chunk: Uint8Array = NOTHING
+  private chunk: Uint8Array = EMPTY
   private offset = 0
   /** The integer being read, and how many of its bytes have arrived. */
   private value = 0
@@ -72,9 +72,9 @@ export class WebSocketDecoder {
 
   /** The current frame. */
   private opcode: number = Opcode.continuation
-  private payloadLeft = 0
+  private remainingBytes = 0
   private mask = 0
-  private control: Uint8Array = NOTHING
+  private control: Uint8Array = EMPTY
 
   /** Whether a fragmented message is in progress, and its size so far. */
   private inMessage = false
@@ -97,7 +97,7 @@ export class WebSocketDecoder {
     this.offset = 0
     while (this.step());
     // Release the chunk, so that an idle connection does not retain it.
-    this.chunk = NOTHING
+    this.chunk = EMPTY
   }
 
   /** Ignores all further bytes. */
@@ -109,19 +109,19 @@ export class WebSocketDecoder {
   private step(): boolean {
     switch (this.state) {
       case 'lead':
-        return this.takeLead()
+        return this.readLead()
       case 'length-16':
-        return this.takeLength16()
+        return this.readLength16()
       case 'length-high':
-        return this.takeLengthHigh()
+        return this.readLengthHigh()
       case 'length-low':
-        return this.takeLengthLow()
+        return this.readLengthLow()
       case 'mask':
-        return this.takeMask()
+        return this.readMask()
       case 'payload':
-        return this.takePayload()
+        return this.readPayload()
       case 'control':
-        return this.takeControl()
+        return this.readControl()
       case 'over':
         return false
       default:
@@ -130,7 +130,7 @@ export class WebSocketDecoder {
   }
 
   /** Reads a big-endian integer into `value`. Returns false if more bytes are needed. */
-  private takeNumber(byteCount: number): boolean {
+  private readUint(byteCount: number): boolean {
     if (this.valueBytes === 0) this.value = 0
     while (this.valueBytes < byteCount) {
       if (this.offset === this.chunk.length) return false
@@ -142,11 +142,11 @@ export class WebSocketDecoder {
     return true
   }
 
-  private takeLead(): boolean {
-    if (!this.takeNumber(2)) return false
+  private readLead(): boolean {
+    if (!this.readUint(2)) return false
     const first = this.value >>> 8
     const second = this.value & 0xff
-    const error = this.brokenRule(first, second)
+    const error = this.validateLead(first, second)
     if (error !== undefined) return this.fail(error)
     this.opcode = first & 0x0f
     if ((this.opcode & CONTROL_BIT) === 0) {
@@ -156,12 +156,12 @@ export class WebSocketDecoder {
     const length = second & ~MASK_BIT
     if (length === LENGTH_16) this.state = 'length-16'
     else if (length === LENGTH_64) this.state = 'length-high'
-    else return this.haveLength(length)
+    else return this.setPayloadLength(length)
     return true
   }
 
   /** Validates the first two bytes of a frame (RFC 6455 §5.2 to §5.5). */
-  private brokenRule(first: number, second: number): WebSocketError | undefined {
+  private validateLead(first: number, second: number): WebSocketError | undefined {
     if ((first & RESERVED_BITS) !== 0) return violation('protocol', 'a reserved bit is set')
     if (((second & MASK_BIT) !== 0) !== this.peerMasks) {
       return violation('protocol', this.peerMasks ? 'a client must mask' : 'a server must not mask')
@@ -192,31 +192,35 @@ export class WebSocketDecoder {
     }
   }
 
-  private takeLength16(): boolean {
-    if (!this.takeNumber(2)) return false
-    return this.value < LENGTH_16 ? this.fail(notMinimal()) : this.haveLength(this.value)
+  private readLength16(): boolean {
+    if (!this.readUint(2)) return false
+    return this.value < LENGTH_16
+      ? this.fail(nonMinimalLengthError())
+      : this.setPayloadLength(this.value)
   }
 
-  private takeLengthHigh(): boolean {
-    if (!this.takeNumber(4)) return false
+  private readLengthHigh(): boolean {
+    if (!this.readUint(4)) return false
     if (this.value > 0x7f_ff_ff_ff) {
       return this.fail(violation('protocol', 'a length has its top bit set'))
     }
-    if (this.value > 0) return this.fail(tooBig())
+    if (this.value > 0) return this.fail(messageTooBigError())
     this.state = 'length-low'
     return true
   }
 
-  private takeLengthLow(): boolean {
-    if (!this.takeNumber(4)) return false
-    return this.value <= 0xff_ff ? this.fail(notMinimal()) : this.haveLength(this.value)
+  private readLengthLow(): boolean {
+    if (!this.readUint(4)) return false
+    return this.value <= 0xff_ff
+      ? this.fail(nonMinimalLengthError())
+      : this.setPayloadLength(this.value)
   }
 
-  private haveLength(length: number): boolean {
-    this.payloadLeft = length
+  private setPayloadLength(length: number): boolean {
+    this.remainingBytes = length
     if ((this.opcode & CONTROL_BIT) === 0) {
       this.messageBytes += length
-      if (this.messageBytes > this.messageBytesMax) return this.fail(tooBig())
+      if (this.messageBytes > this.messageBytesMax) return this.fail(messageTooBigError())
     } else {
       this.control = new Uint8Array(length)
     }
@@ -225,8 +229,8 @@ export class WebSocketDecoder {
     return true
   }
 
-  private takeMask(): boolean {
-    if (!this.takeNumber(4)) return false
+  private readMask(): boolean {
+    if (!this.readUint(4)) return false
     this.beginPayload(this.value)
     return true
   }
@@ -234,7 +238,7 @@ export class WebSocketDecoder {
   private beginPayload(mask: number): void {
     this.mask = mask
     if ((this.opcode & CONTROL_BIT) !== 0) this.state = 'control'
-    else if (this.payloadLeft > 0) this.state = 'payload'
+    else if (this.remainingBytes > 0) this.state = 'payload'
     else this.endEmptyFrame()
   }
 
@@ -244,38 +248,38 @@ export class WebSocketDecoder {
     else this.sink.emptyFragment(!this.inMessage)
   }
 
-  private takePayload(): boolean {
+  private readPayload(): boolean {
     const { chunk, offset } = this
     if (offset === chunk.length) return false
-    const end = Math.min(chunk.length, offset + this.payloadLeft)
+    const end = Math.min(chunk.length, offset + this.remainingBytes)
     const bytes = offset === 0 && end === chunk.length ? chunk : chunk.subarray(offset, end)
     this.offset = end
-    this.payloadLeft -= bytes.length
+    this.remainingBytes -= bytes.length
     if (this.mask !== 0) this.mask = applyMask(bytes, this.mask)
-    if (this.payloadLeft === 0) this.state = 'lead'
+    if (this.remainingBytes === 0) this.state = 'lead'
     this.sink.payload(bytes)
     return true
   }
 
   /** Control frames are buffered, because they are short and must be handled whole. */
-  private takeControl(): boolean {
+  private readControl(): boolean {
     const { chunk, offset, control } = this
-    const end = Math.min(chunk.length, offset + this.payloadLeft)
-    control.set(chunk.subarray(offset, end), control.length - this.payloadLeft)
-    this.payloadLeft -= end - offset
+    const end = Math.min(chunk.length, offset + this.remainingBytes)
+    control.set(chunk.subarray(offset, end), control.length - this.remainingBytes)
+    this.remainingBytes -= end - offset
     this.offset = end
-    if (this.payloadLeft > 0) return false
+    if (this.remainingBytes > 0) return false
     applyMask(control, this.mask)
-    this.control = NOTHING
+    this.control = EMPTY
     this.state = 'lead'
     if (this.opcode === Opcode.ping) this.sink.ping(control)
-    else if (this.opcode === Opcode.close) return this.takeClose(control)
+    else if (this.opcode === Opcode.close) return this.handleClose(control)
     else this.sink.pong()
     return true
   }
 
-  private takeClose(payload: Uint8Array): boolean {
-    const close = readClose(payload)
+  private handleClose(payload: Uint8Array): boolean {
+    const close = parseClosePayload(payload)
     if (close instanceof WebSocketError) return this.fail(close)
     this.state = 'over'
     this.sink.closed(close.closeCode, close.reason)
@@ -289,12 +293,12 @@ export class WebSocketDecoder {
   }
 }
 
-function notMinimal(): WebSocketError {
+function nonMinimalLengthError(): WebSocketError {
   return violation('protocol', 'a length is not in its shortest form')
 }
 
-function tooBig(): WebSocketError {
+function messageTooBigError(): WebSocketError {
   return violation('message-too-big', 'a message is too big')
 }
 
-const NOTHING = new Uint8Array(0)
+const EMPTY = new Uint8Array(0)

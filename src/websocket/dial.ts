@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
-import { DialError, refusal } from '../net/outbound/dial-error.ts'
-import { beginRequest } from '../net/outbound/http-connection.ts'
+import { DialError, readDialError } from '../net/outbound/dial-error.ts'
+import { createRequest } from '../net/outbound/http-connection.ts'
 import { networkError, routeTo, type RouteTarget } from '../net/outbound/route.ts'
 import { assert } from '../std/assert.ts'
 import { acceptValue, makeKey, upgradesToWebSocket, WEBSOCKET_VERSION } from './handshake.ts'
@@ -14,9 +14,9 @@ export interface DialOptions extends RouteTarget {
   readonly timeoutMs: number
   readonly signal: AbortSignal
   /** Called with the headers of the server's 101, before the dial resolves. */
-  readonly answered?: ((fields: IncomingHttpHeaders) => void) | undefined
+  readonly onUpgrade?: ((headers: IncomingHttpHeaders) => void) | undefined
   /** Called with the headers of any other response, before the dial rejects. */
-  readonly refused?: ((fields: IncomingHttpHeaders) => void) | undefined
+  readonly onRejected?: ((headers: IncomingHttpHeaders) => void) | undefined
 }
 
 /** A dial in flight. */
@@ -30,10 +30,10 @@ interface DialAttempt {
 /** Opens a WebSocket to carry a tunnel (RFC 6455 §4.1). Rejects with a DialError. */
 export async function dialWebSocket(options: DialOptions): Promise<WebSocketTransport> {
   const { signal } = options
-  if (signal.aborted) throw cancelled()
+  if (signal.aborted) throw cancelledError()
   const failed = new AbortController()
   const attempt = beginDial(options, failed.signal)
-  const abort = (): void => attempt.fail(cancelled())
+  const abort = (): void => attempt.fail(cancelledError())
   signal.addEventListener('abort', abort, { once: true })
   try {
     return await attempt.opened
@@ -49,7 +49,7 @@ export async function dialWebSocket(options: DialOptions): Promise<WebSocketTran
 function beginDial(target: DialOptions, failed: AbortSignal): DialAttempt {
   const { url, timeoutMs } = target
   const key = makeKey()
-  const { connection, towards } = routeTo(target, failed)
+  const { connection, describe } = routeTo(target, failed)
   const headers = {
     ...target.headers,
     Connection: 'Upgrade',
@@ -57,43 +57,49 @@ function beginDial(target: DialOptions, failed: AbortSignal): DialAttempt {
     'Sec-WebSocket-Version': WEBSOCKET_VERSION,
     'Sec-WebSocket-Key': key,
   }
-  const request = beginRequest(url, { ...connection, headers })
+  const request = createRequest(url, { ...connection, headers })
   const { promise: opened, resolve, reject } = deferred()
   const fail = (error: DialError): void => {
     reject(error)
     request.destroy()
   }
-  const noAnswer = (cause: Error): void => fail(networkError(target, cause, towards()))
-  const timer = setTimeout(() => noAnswer(new Error(`waited ${timeoutMs} ms`)), timeoutMs)
+  const failWithoutResponse = (cause: Error): void => fail(networkError(target, cause, describe()))
+  const timer = setTimeout(
+    () => failWithoutResponse(new Error(`waited ${timeoutMs} ms`)),
+    timeoutMs,
+  )
   const settle = (): void => clearTimeout(timer)
   opened.then(settle, settle)
 
-  const noWebSocket = (error: string): void =>
+  const failHandshake = (error: string): void =>
     fail(new DialError('network', `WebSocket handshake with ${url.origin} failed: ${error}`))
 
   request.once('upgrade', (response, socket, head) => {
-    const error = handshakeError(response, key)
+    const error = validateHandshakeResponse(response, key)
     assert(socket instanceof Socket, 'node:http must provide a net.Socket')
     if (error !== undefined) {
       socket.destroy()
-      return noWebSocket(error)
+      return failHandshake(error)
     }
-    target.answered?.(response.headers)
+    target.onUpgrade?.(response.headers)
     return resolve(new WebSocketTransport(socket, head, 'client'))
   })
   request.once('response', (response) => {
     // Any other status is a final response. A 101 only gets here if it lacks the upgrade headers.
-    if (response.statusCode === 101) return noWebSocket('the 101 response has no upgrade headers')
-    target.refused?.(response.headers)
-    void refusal(response).then(fail)
+    if (response.statusCode === 101) return failHandshake('the 101 response has no upgrade headers')
+    target.onRejected?.(response.headers)
+    void readDialError(response).then(fail)
   })
-  request.on('error', noAnswer)
+  request.on('error', failWithoutResponse)
   request.end()
   return { opened, fail }
 }
 
 /** Validates the server's 101 (RFC 6455 §4.1). This client offers no extensions or subprotocols. */
-function handshakeError({ headers, statusCode }: IncomingMessage, key: string): string | undefined {
+function validateHandshakeResponse(
+  { headers, statusCode }: IncomingMessage,
+  key: string,
+): string | undefined {
   if (statusCode !== 101) return `status ${statusCode} with an upgrade`
   if (!upgradesToWebSocket(headers)) return 'the upgrade is to another protocol'
   if (headers['sec-websocket-accept'] !== acceptValue(key)) return 'sec-websocket-accept is wrong'
@@ -118,6 +124,6 @@ function deferred(): {
   return { promise, resolve, reject }
 }
 
-function cancelled(): DialError {
+function cancelledError(): DialError {
   return new DialError('aborted', 'the dial was cancelled')
 }

@@ -64,10 +64,10 @@ export function closeError(closeCode: number, reason: string): WebSocketError | 
     case CloseCode.abnormal:
       return new WebSocketError('no-close', 'the connection ended without a Close', closeCode)
     default: {
-      const words = reason === '' ? '' : `: ${reason}`
+      const reasonSuffix = reason === '' ? '' : `: ${reason}`
       return new WebSocketError(
         'peer-closed',
-        `the peer closed with ${closeCode}${words}`,
+        `the peer closed with ${closeCode}${reasonSuffix}`,
         closeCode,
       )
     }

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { decodeRaw, OP, pattern } from '../../test/conformance/raw-frame.ts'
 import { HEADROOM_BYTES } from '../mux/transport.ts'
-import { closePayload } from './close.ts'
+import { encodeClosePayload } from './close.ts'
 import { CloseCode } from './error.ts'
 import { controlFrame, frameMessage } from './frame.ts'
 
@@ -57,6 +57,6 @@ test('controlFrame: writes one frame of at most 125 bytes', () => {
 })
 
 test('encodeClosePayload: encodes the close code, or nothing if there is none', () => {
-  expect([...closePayload(1002)]).toEqual([3, 234])
-  expect([...closePayload(CloseCode.noStatus)]).toEqual([])
+  expect([...encodeClosePayload(1002)]).toEqual([3, 234])
+  expect([...encodeClosePayload(CloseCode.noStatus)]).toEqual([])
 })

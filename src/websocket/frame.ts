@@ -34,19 +34,22 @@ export const CONTROL_PAYLOAD_BYTES_MAX = 125
  * into the headroom before the first chunk. With a mask, all chunks are masked in place.
  */
 export function frameMessage(
-  pieces: readonly Uint8Array[],
+  chunks: readonly Uint8Array[],
   byteLength: number,
   mask: number | undefined,
 ): readonly Uint8Array[] {
-  const first = pieces[0]
-  assert(first !== undefined && first.byteOffset >= HEADROOM_BYTES, 'the first chunk must have headroom for the frame header')
-  if (mask !== undefined) maskAll(pieces, mask)
+  const first = chunks[0]
+  assert(
+    first !== undefined && first.byteOffset >= HEADROOM_BYTES,
+    'the first chunk must have headroom for the frame header',
+  )
+  if (mask !== undefined) maskAll(chunks, mask)
   const headerBytes = headerLength(byteLength, mask)
   const start = first.byteOffset - headerBytes
   // Use a Buffer, since the socket would otherwise convert it to one.
   const framed = Buffer.from(first.buffer, start, headerBytes + first.length)
   writeHeader(framed, Opcode.binary, byteLength, mask)
-  return pieces.length === 1 ? [framed] : [framed, ...pieces.slice(1)]
+  return chunks.length === 1 ? [framed] : [framed, ...chunks.slice(1)]
 }
 
 /** Encodes a control frame. The payload is copied and must not exceed CONTROL_PAYLOAD_BYTES_MAX. */
@@ -64,9 +67,9 @@ export function controlFrame(
   return frame
 }
 
-function maskAll(pieces: readonly Uint8Array[], mask: number): void {
+function maskAll(chunks: readonly Uint8Array[], mask: number): void {
   let rest = mask
-  for (const piece of pieces) rest = applyMask(piece, rest)
+  for (const chunk of chunks) rest = applyMask(chunk, rest)
 }
 
 function headerLength(payloadBytes: number, mask: number | undefined): number {

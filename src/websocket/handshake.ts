@@ -29,7 +29,7 @@ export function upgradesToWebSocket(headers: IncomingHttpHeaders): boolean {
   return hasToken(headers.upgrade, 'websocket') && hasToken(headers.connection, 'upgrade')
 }
 
-function hasToken(list: string | undefined, wanted: string): boolean {
+function hasToken(list: string | undefined, expected: string): boolean {
   if (list === undefined) return false
-  return list.split(',').some((token) => token.trim().toLowerCase() === wanted)
+  return list.split(',').some((token) => token.trim().toLowerCase() === expected)
 }

@@ -56,12 +56,12 @@ export function createSimdMask(): MaskBytes | undefined {
   if (program === undefined) return undefined
   const block = new Uint8Array(program.m.buffer)
   return (bytes, mask) => {
-    const word = firstByteLowest(mask)
+    const word = toLittleEndian(mask)
     for (let at = 0; at < bytes.length; at += BLOCK_BYTES) {
-      const piece = bytes.subarray(at, at + BLOCK_BYTES)
-      block.set(piece)
-      program.f(0, piece.length, word)
-      piece.set(piece.length === BLOCK_BYTES ? block : block.subarray(0, piece.length))
+      const chunk = bytes.subarray(at, at + BLOCK_BYTES)
+      block.set(chunk)
+      program.f(0, chunk.length, word)
+      chunk.set(chunk.length === BLOCK_BYTES ? block : block.subarray(0, chunk.length))
     }
   }
 }
@@ -84,6 +84,6 @@ function instantiate(): Program | undefined {
 }
 
 /** Byte-swaps the mask, because WebAssembly memory is always little-endian. */
-function firstByteLowest(mask: number): number {
+function toLittleEndian(mask: number): number {
   return (mask << 24) | ((mask & 0xff_00) << 8) | ((mask >>> 8) & 0xff_00) | (mask >>> 24)
 }

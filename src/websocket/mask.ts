@@ -5,10 +5,10 @@ import { createSimdMask } from './mask-simd.ts'
 /**
  * Shorter arrays are masked byte by byte, since creating a 32-bit view costs more than it saves.
  */
-const WORDS_FROM_BYTES = 32
+const WORD_MASK_BYTES_MIN = 32
 
 /** Below this length, copying to and from WebAssembly memory costs more than SIMD saves. */
-const SIMD_FROM_BYTES = 1_024
+const SIMD_MASK_BYTES_MIN = 1_024
 
 const maskSimd = createSimdMask()
 
@@ -25,9 +25,9 @@ const IS_LITTLE_ENDIAN = endianness() === 'LE'
  */
 export function applyMask(bytes: Uint8Array, mask: number): number {
   const { length } = bytes
-  if (length < WORDS_FROM_BYTES) {
+  if (length < WORD_MASK_BYTES_MIN) {
     maskBytes(bytes, 0, length, mask)
-  } else if (length >= SIMD_FROM_BYTES && maskSimd !== undefined) {
+  } else if (length >= SIMD_MASK_BYTES_MIN && maskSimd !== undefined) {
     maskSimd(bytes, mask)
   } else {
     const wordsAt = -bytes.byteOffset & 3
@@ -53,9 +53,9 @@ function maskBytes(target: Uint8Array, start: number, end: number, mask: number)
 function maskWords(target: Int32Array, mask: number): void {
   const words = target
   const word = IS_LITTLE_ENDIAN ? swapBytes(mask) : mask
-  const roundsEnd = words.length & ~7
+  const unrolledEnd = words.length & ~7
   let i = 0
-  for (; i < roundsEnd; i += 8) {
+  for (; i < unrolledEnd; i += 8) {
     words[i] = (words[i] as number) ^ word
     words[i + 1] = (words[i + 1] as number) ^ word
     words[i + 2] = (words[i + 2] as number) ^ word
@@ -78,18 +78,18 @@ function swapBytes(word: number): number {
   return (word << 24) | ((word & 0xff_00) << 8) | ((word >>> 8) & 0xff_00) | (word >>> 24)
 }
 
-const KEYS_AT_ONCE = 64
+const KEY_BATCH_SIZE = 64
 
 /**
  * Generates unpredictable masking keys (RFC 6455 §10.3) in batches, because each call to the RNG
  * costs 1 µs or more.
  */
 export class MaskKeys {
-  private readonly keys = new Uint32Array(KEYS_AT_ONCE)
-  private used = KEYS_AT_ONCE
+  private readonly keys = new Uint32Array(KEY_BATCH_SIZE)
+  private used = KEY_BATCH_SIZE
 
   next(): number {
-    if (this.used === KEYS_AT_ONCE) {
+    if (this.used === KEY_BATCH_SIZE) {
       getRandomValues(this.keys)
       this.used = 0
     }

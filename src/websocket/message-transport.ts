@@ -11,7 +11,7 @@ export interface MessageTransport extends Transport {
   pause(): void
   resume(): void
   /** Enables keep-alive pings while idle, so that proxies keep the connection open. */
-  pingWhenSilent?(): void
+  enableIdlePings?(): void
   /** Closes with this code (default: normal) after all bytes were sent. */
   close(closeCode?: number): void
   /** Closes normally, with a long timeout for a peer that reads slowly. Timing out is an error. */

@@ -10,7 +10,7 @@ import { CloseCode, WebSocketError } from './error.ts'
 export const RESET_CODE = 4001
 
 /** Reading is paused once this many bytes are received but unconsumed. */
-const HELD_BYTES_MAX = 256 * 1024
+const BUFFERED_BYTES_MAX = 256 * 1024
 
 /** Above this many unsent bytes, `write` signals backpressure. */
 const BACKLOG_BYTES_MAX = 128 * 1024
@@ -45,20 +45,20 @@ export class WebSocketStream implements Stream, TransportHandler {
   /**
    * Called when the WebSocket closes. If `cause` is undefined, the peer has read everything sent.
    */
-  whenClosed: ((cause: Error | undefined) => void) | undefined
+  onClosed: ((cause: Error | undefined) => void) | undefined
   private readonly transport: MessageTransport
   private readonly halfCloses: boolean
   private readonly flooded: (() => void) | undefined
   private handler: StreamHandler | undefined
   private received = 0
   private heldBytes = 0
-  private isHeldUp = false
+  private isPaused = false
   private sent = 0
   private localEnded = false
   private remoteEnded = false
   private isReset = false
   /** A `write` returned false, and `drain` has not followed yet. */
-  private owesDrain = false
+  private needsDrain = false
 
   /** No data is delivered until the first `attach`. */
   constructor(transport: MessageTransport, { halfCloses, flooded }: WebSocketStreamOptions) {
@@ -92,7 +92,7 @@ export class WebSocketStream implements Stream, TransportHandler {
     const isFirst = this.handler === undefined
     this.handler = handler
     if (!isFirst) return
-    this.transport.pingWhenSilent?.()
+    this.transport.enableIdlePings?.()
     this.transport.start(this)
   }
 
@@ -107,8 +107,8 @@ export class WebSocketStream implements Stream, TransportHandler {
       this.send(bytes.subarray(from, from + MESSAGE_BYTES))
     }
     // Once backpressure is signalled, it stays on until the transport has drained.
-    this.owesDrain ||= this.transport.bufferedBytes > BACKLOG_BYTES_MAX
-    return !this.owesDrain
+    this.needsDrain ||= this.transport.bufferedBytes > BACKLOG_BYTES_MAX
+    return !this.needsDrain
   }
 
   writeLent(bytes: Uint8Array): boolean {
@@ -118,7 +118,7 @@ export class WebSocketStream implements Stream, TransportHandler {
   end(): void {
     if (this.isClosed || this.localEnded) return
     this.localEnded = true
-    if (this.halfCloses) this.transport.send([emptyPiece(0)], 0)
+    if (this.halfCloses) this.transport.send([allocWithHeadroom(0)], 0)
     if (this.remoteEnded || !this.halfCloses) this.transport.closeAfterDelivery()
   }
 
@@ -145,8 +145,8 @@ export class WebSocketStream implements Stream, TransportHandler {
 
   consumed(byteCount: number): void {
     this.heldBytes -= byteCount
-    if (!this.isHeldUp || this.heldBytes > HELD_BYTES_MAX / 2) return
-    this.isHeldUp = false
+    if (!this.isPaused || this.heldBytes > BUFFERED_BYTES_MAX / 2) return
+    this.isPaused = false
     this.transport.resume()
   }
 
@@ -154,33 +154,33 @@ export class WebSocketStream implements Stream, TransportHandler {
 
   bytes(chunk: Uint8Array): void {
     if (this.isClosed) return
-    if (this.remoteEnded) return this.violated()
+    if (this.remoteEnded) return this.failDataAfterEnd()
     this.received += chunk.length
     this.heldBytes += chunk.length
     this.handler?.data(chunk)
-    if (this.heldBytes < HELD_BYTES_MAX || this.isHeldUp || this.isClosed) return
-    this.isHeldUp = true
+    if (this.heldBytes < BUFFERED_BYTES_MAX || this.isPaused || this.isClosed) return
+    this.isPaused = true
     this.transport.pause()
   }
 
   emptyMessage(): void {
     if (!this.halfCloses || this.isClosed) return
-    if (this.remoteEnded) return this.violated()
+    if (this.remoteEnded) return this.failDataAfterEnd()
     this.peerFinished()
     if (this.localEnded) this.transport.closeAfterDelivery()
   }
 
   drained(): void {
-    if (!this.owesDrain) return
-    this.owesDrain = false
+    if (!this.needsDrain) return
+    this.needsDrain = false
     if (!this.isClosed) this.handler?.drain()
   }
 
   transportClosed(cause: Error | undefined): void {
     if (isFlood(cause)) this.flooded?.()
-    this.whenClosed?.(this.isEnd(cause) ? undefined : cause)
+    this.onClosed?.(this.isCleanEnd(cause) ? undefined : cause)
     if (this.isClosed) return
-    if (!this.isEnd(cause)) return this.lose(cause ?? new Error('closed before its end'))
+    if (!this.isCleanEnd(cause)) return this.abort(cause ?? new Error('closed before its end'))
     if (!this.remoteEnded) this.peerFinished()
     if (this.isClosed) return
     this.isReset = true
@@ -192,7 +192,7 @@ export class WebSocketStream implements Stream, TransportHandler {
    * does, since both directions end explicitly first. The Go Piko sends no Close frame and just
    * closes the connection, which ends both directions.
    */
-  private isEnd(cause: Error | undefined): boolean {
+  private isCleanEnd(cause: Error | undefined): boolean {
     if (this.halfCloses) return false
     return cause === undefined || (cause instanceof WebSocketError && cause.code === 'no-close')
   }
@@ -202,12 +202,12 @@ export class WebSocketStream implements Stream, TransportHandler {
     this.handler?.end()
   }
 
-  private violated(): void {
+  private failDataAfterEnd(): void {
     this.transport.close(CloseCode.protocolError)
-    this.lose(new Error('the peer sent data after its end'))
+    this.abort(new Error('the peer sent data after its end'))
   }
 
-  private lose(cause: Error): void {
+  private abort(cause: Error): void {
     this.isReset = true
     this.handler?.reset(new YamuxError('reset', undefined, { cause }))
   }
@@ -215,16 +215,16 @@ export class WebSocketStream implements Stream, TransportHandler {
   private send(bytes: Uint8Array): void {
     const { transport } = this
     if (bytes.length >= BY_REFERENCE_BYTES && !transport.overwrites) {
-      transport.send([emptyPiece(0), bytes], bytes.length)
+      transport.send([allocWithHeadroom(0), bytes], bytes.length)
     } else {
-      const piece = emptyPiece(bytes.length)
-      piece.set(bytes)
-      transport.send([piece], bytes.length)
+      const chunk = allocWithHeadroom(bytes.length)
+      chunk.set(bytes)
+      transport.send([chunk], bytes.length)
     }
   }
 }
 
 /** A buffer for `byteCount` bytes, with the headroom that a transport needs. */
-function emptyPiece(byteCount: number): Uint8Array {
+function allocWithHeadroom(byteCount: number): Uint8Array {
   return Buffer.allocUnsafe(HEADROOM_BYTES + byteCount).subarray(HEADROOM_BYTES)
 }

@@ -9,7 +9,7 @@ import {
   type RawFrame,
 } from '../../test/conformance/raw-frame.ts'
 import { FLOOD_LIMITS, type FloodKind } from '../yamux/flood-guard.ts'
-import { WebSocketTransport, CheapFrames } from './transport.ts'
+import { WebSocketTransport, FrameRateLimiter } from './transport.ts'
 
 /** A socket that accepts all bytes and drops them. */
 
@@ -127,7 +127,7 @@ describe.each(['server', 'client'] as const)('WebSocketTransport as a %s', (role
 })
 
 /** The number of pings that are accepted at one moment. */
-function admitted(frames: CheapFrames): number {
+function admitted(frames: FrameRateLimiter): number {
   let count = 0
   while (frames.admits('ping')) count += 1
   return count
@@ -135,7 +135,7 @@ function admitted(frames: CheapFrames): number {
 
 test('FrameRateLimiter: accepts frames up to the limit in each second', () => {
   let nowMs = 5_000
-  const frames = new CheapFrames(() => nowMs)
+  const frames = new FrameRateLimiter(() => nowMs)
   expect(admitted(frames)).toBe(FLOOD_LIMITS.ping)
   nowMs += 999
   expect(frames.admits('ping')).toBe(false)
@@ -145,7 +145,7 @@ test('FrameRateLimiter: accepts frames up to the limit in each second', () => {
 
 test('FrameRateLimiter: a slow series of frames never reaches the limit', () => {
   let nowMs = 0
-  const frames = new CheapFrames(() => nowMs)
+  const frames = new FrameRateLimiter(() => nowMs)
   for (let i = 0; i < 10 * FLOOD_LIMITS.ping; i++) {
     expect(frames.admits('ping')).toBe(true)
     nowMs += 2
@@ -153,24 +153,27 @@ test('FrameRateLimiter: a slow series of frames never reaches the limit', () => 
 })
 
 test('FrameRateLimiter: each kind has its own limit', () => {
-  const frames = new CheapFrames(() => 0)
+  const frames = new FrameRateLimiter(() => 0)
   admitted(frames)
   expect(frames.admits('ping')).toBe(false)
   expect(frames.admits('idleShortRead')).toBe(true)
 })
 
-test.each(['server', 'client'] as const)('an idle %s sends keep-alive pings, up to a limit', (role) => {
-  vi.useFakeTimers()
-  const { socket, transport, receive } = start(role)
-  const write = vi.spyOn(socket, 'write')
-  const pings = () => write.mock.calls.filter(([frame]) => frame[0] === (0x80 | OP.ping)).length
-  const after = (durationMs) => (vi.advanceTimersByTime(durationMs), pings())
-  transport.pingWhenSilent()
-  expect([after(19_999), after(1), after(10_000)]).toEqual([0, 1, 1])
-  transport.send([Buffer.alloc(32).subarray(31)], 1)
-  expect([after(19_999), after(1), after(86_400_000)]).toEqual([1, 2, 400])
-  receive([{ opcode: OP.pong, payload: NONE }])
-  expect(after(20_000)).toBe(401)
-  socket.emit('close')
-  expect(vi.getTimerCount()).toBe(0)
-})
+test.each(['server', 'client'] as const)(
+  'an idle %s sends keep-alive pings, up to a limit',
+  (role) => {
+    vi.useFakeTimers()
+    const { socket, transport, receive } = start(role)
+    const write = vi.spyOn(socket, 'write')
+    const pings = () => write.mock.calls.filter(([frame]) => frame[0] === (0x80 | OP.ping)).length
+    const after = (durationMs) => (vi.advanceTimersByTime(durationMs), pings())
+    transport.enableIdlePings()
+    expect([after(19_999), after(1), after(10_000)]).toEqual([0, 1, 1])
+    transport.send([Buffer.alloc(32).subarray(31)], 1)
+    expect([after(19_999), after(1), after(86_400_000)]).toEqual([1, 2, 400])
+    receive([{ opcode: OP.pong, payload: NONE }])
+    expect(after(20_000)).toBe(401)
+    socket.emit('close')
+    expect(vi.getTimerCount()).toBe(0)
+  },
+)

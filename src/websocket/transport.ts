@@ -1,16 +1,16 @@
 import type { Socket } from 'node:net'
 import type { TransportHandler } from '../mux/transport.ts'
-import { inTurns, type TurnShare } from '../net/loop/turn-share.ts'
+import { readWithQuota, type LoopQuota } from '../net/loop/loop-quota.ts'
 import { peerAddress } from '../net/socket/peer-address.ts'
 import { WindowCounter } from '../std/window-counter.ts'
 import { type FloodKind, FloodGuard } from '../yamux/flood-guard.ts'
-import { closePayload } from './close.ts'
+import { encodeClosePayload } from './close.ts'
 import { WebSocketDecoder, type WebSocketHandler } from './decoder.ts'
 import { CloseCode, closeError, floodError, type WebSocketError } from './error.ts'
 import { controlFrame, frameMessage, Opcode, type WebSocketRole } from './frame.ts'
 import { MaskKeys } from './mask.ts'
 import type { MessageTransport } from './message-transport.ts'
-import { SilencePings } from './silence-pings.ts'
+import { IdlePinger } from './idle-pinger.ts'
 
 /** The maximum size of a message. Go peers send at most 256 KiB + 12 bytes. */
 export const MESSAGE_BYTES_MAX = 1024 * 1024
@@ -26,12 +26,12 @@ export const LINGER_MS = 2_000
  * earlier data, at its own reader's pace. A socket destroyed before then would answer the peer's
  * next ping with RST, which discards the data still in kernel buffers.
  */
-export const DELIVERY_MS = 300_000
+export const DELIVERY_TIMEOUT_MS = 300_000
 
 export interface PeerLimits {
   readonly messageBytesMax?: number
   /** The peer's event-loop quota. Only a server needs one, to be fair to its other peers. */
-  readonly share?: TurnShare
+  readonly quota?: LoopQuota
 }
 
 /**
@@ -55,7 +55,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   readonly overwrites: boolean
   private readonly socket: Socket
   private readonly decoder: WebSocketDecoder
-  private readonly share: TurnShare | undefined
+  private readonly quota: LoopQuota | undefined
   private readonly masks: MaskKeys | undefined
   /** Cleared once the handler has been notified of the close. */
   private handler: TransportHandler | undefined
@@ -65,10 +65,10 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   private backlogged = false
   private readonly pongs: Uint8Array[] = []
   /** Created lazily, because most connections never receive an empty or control frame. */
-  private cheapFrames: CheapFrames | undefined
+  private frameLimiter: FrameRateLimiter | undefined
   /** Only used when carrying a TCP connection. A tunnel session has its own pings. */
-  private silence: SilencePings | undefined
-  private lingering: NodeJS.Timeout | undefined
+  private idlePinger: IdlePinger | undefined
+  private lingerTimer: NodeJS.Timeout | undefined
   private lingeringBytes = 0
   /** Whether the Close was queued after data that the peer still has to read. */
   private isDelivering = false
@@ -78,9 +78,9 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
     socket: Socket,
     head: Uint8Array,
     role: WebSocketRole,
-    { messageBytesMax = MESSAGE_BYTES_MAX, share }: PeerLimits = {},
+    { messageBytesMax = MESSAGE_BYTES_MAX, quota }: PeerLimits = {},
   ) {
-    this.share = share
+    this.quota = quota
     this.socket = socket
     this.overwrites = role === 'client'
     this.masks = role === 'client' ? new MaskKeys() : undefined
@@ -108,22 +108,22 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
 
   start(handler: TransportHandler): void {
     this.handler = handler
-    const { socket, share, onData } = this
-    socket.on('data', share === undefined ? onData : inTurns(socket, share, onData))
+    const { socket, quota, onData } = this
+    socket.on('data', quota === undefined ? onData : readWithQuota(socket, quota, onData))
     this.socket.once('end', this.onEnd)
     // A socket that has already closed since the handshake emits no more events.
     if (this.socket.closed) process.nextTick(this.onClose)
   }
 
-  send(pieces: readonly Uint8Array[], byteLength: number): void {
+  send(chunks: readonly Uint8Array[], byteLength: number): void {
     if (this.state !== 'open') return
     this.flushPongs()
-    this.write(frameMessage(pieces, byteLength, this.masks?.next()))
+    this.write(frameMessage(chunks, byteLength, this.masks?.next()))
   }
 
-  pingWhenSilent(): void {
+  enableIdlePings(): void {
     if (this.socket.closed) return
-    this.silence ??= new SilencePings(() => {
+    this.idlePinger ??= new IdlePinger(() => {
       if (this.state !== 'open' || this.backlogged) return
       this.write([controlFrame(Opcode.ping, new Uint8Array(0), this.masks?.next())])
     })
@@ -162,7 +162,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   }
 
   emptyMessage(): void {
-    if (!this.takes('idleShortRead', 'empty messages')) return
+    if (!this.checkFloodLimit('idleShortRead', 'empty messages')) return
     if (this.state === 'open') this.handler?.emptyMessage?.()
   }
 
@@ -170,17 +170,17 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
    * Final fragments are not rate-limited, because some peers end every message with an empty one.
    */
   emptyFragment(isLast: boolean): void {
-    if (!isLast) this.takes('idleShortRead', 'empty frames')
+    if (!isLast) this.checkFloodLimit('idleShortRead', 'empty frames')
   }
 
   ping(payload: Uint8Array): void {
-    if (!this.takes('ping', 'pings and pongs')) return
+    if (!this.checkFloodLimit('ping', 'pings and pongs')) return
     if (this.pongs.push(payload) > PONGS_MAX) this.pongs.shift()
   }
 
   pong(): void {
-    this.silence?.answered()
-    this.takes('ping', 'pings and pongs')
+    this.idlePinger?.recordPong()
+    this.checkFloodLimit('ping', 'pings and pongs')
   }
 
   closed(closeCode: number, reason: string): void {
@@ -218,23 +218,23 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   }
 
   private readonly onClose = (): void => {
-    clearTimeout(this.lingering)
-    this.silence?.stop()
+    clearTimeout(this.lingerTimer)
+    this.idlePinger?.stop()
     this.state = 'ending'
     this.decoder.stop()
-    this.report(this.failure)
+    this.notifyClosed(this.failure)
   }
 
   /**
    * Counts an empty or control frame. Returns false if it exceeded the limit and closed the
    * connection.
    */
-  private takes(kind: FloodKind, frames: string): boolean {
-    this.cheapFrames ??= new CheapFrames()
-    if (this.cheapFrames.admits(kind)) return true
+  private checkFloodLimit(kind: FloodKind, frames: string): boolean {
+    this.frameLimiter ??= new FrameRateLimiter()
+    if (this.frameLimiter.admits(kind)) return true
     this.state = 'ending'
     this.decoder.stop()
-    this.report(floodError(frames))
+    this.notifyClosed(floodError(frames))
     // Skip the closing handshake, which would wait for a peer that keeps sending.
     this.socket.destroy()
     return false
@@ -247,10 +247,10 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
     this.decoder.stop()
     this.socket.end()
     this.linger()
-    this.report(cause)
+    this.notifyClosed(cause)
   }
 
-  private report(cause: Error | undefined): void {
+  private notifyClosed(cause: Error | undefined): void {
     const { handler } = this
     this.handler = undefined
     handler?.transportClosed(cause)
@@ -258,7 +258,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
 
   /** Destroys the socket if the peer neither reads nor closes. */
   private linger(): void {
-    clearTimeout(this.lingering)
+    clearTimeout(this.lingerTimer)
     this.lingeringBytes = this.socket.writableLength
     const isDelivering = this.isDelivering && this.state === 'closing'
     const drop = (): void => {
@@ -266,7 +266,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
       if (isDelivering) this.failure ??= new Error('the peer did not take the last bytes')
       this.socket.destroy()
     }
-    this.lingering = setTimeout(drop, isDelivering ? DELIVERY_MS : LINGER_MS)
+    this.lingerTimer = setTimeout(drop, isDelivering ? DELIVERY_TIMEOUT_MS : LINGER_MS)
   }
 
   private flushPongs(): void {
@@ -277,18 +277,18 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   }
 
   private writeClose(closeCode: number): void {
-    const payload = closePayload(closeCode)
+    const payload = encodeClosePayload(closeCode)
     this.write([controlFrame(Opcode.close, payload, this.masks?.next())])
   }
 
   /** Writes the chunks with a single syscall. */
-  private write(pieces: readonly Uint8Array[]): void {
+  private write(chunks: readonly Uint8Array[]): void {
     const { socket } = this
-    const last = pieces.length - 1
-    this.silence?.sent()
+    const last = chunks.length - 1
+    this.idlePinger?.recordSend()
     if (last > 0) socket.cork()
-    for (let i = 0; i < last; i++) socket.write(pieces[i] as Uint8Array)
-    socket.write(pieces[last] as Uint8Array, this.onWritten)
+    for (let i = 0; i < last; i++) socket.write(chunks[i] as Uint8Array)
+    socket.write(chunks[last] as Uint8Array, this.onWritten)
     if (last > 0) socket.uncork()
     if (socket.writableLength > 0) this.backlogged = true
   }
@@ -298,23 +298,23 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
  * A per-second rate limit on WebSocket frames that are cheap to send. The clock is read only when a
  * limit is reached, not for every frame.
  */
-export class CheapFrames {
+export class FrameRateLimiter {
   private readonly guard = new FloodGuard()
   private readonly now: () => number
   /** Counts how often a limit was reached. The first time in each window resets the limits. */
-  private readonly reached = new WindowCounter()
+  private readonly limitHits = new WindowCounter()
 
   /** `now` is a monotonic clock in milliseconds. */
   constructor(now: () => number = () => performance.now()) {
     this.now = now
-    this.reached.add(now())
+    this.limitHits.add(now())
   }
 
   /** Counts one frame. Returns false if it exceeds the limit. */
   admits(kind: FloodKind): boolean {
-    if (this.guard.admits(kind)) return true
-    if (this.reached.add(this.now()) > 1) return false
+    if (this.guard.allow(kind)) return true
+    if (this.limitHits.add(this.now()) > 1) return false
     this.guard.tick()
-    return this.guard.admits(kind)
+    return this.guard.allow(kind)
   }
 }

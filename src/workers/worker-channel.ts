@@ -21,7 +21,7 @@ export class WorkerError extends CodedError<'gone' | 'failed' | 'timeout'> {
 }
 
 /** Timeout for read-only calls. Half of Prometheus's default scrape timeout. */
-export const READ_MS = 5_000
+export const READ_TIMEOUT_MS = 5_000
 
 /** The methods that a process exposes over IPC. Each takes one cloneable argument. */
 export type Api<Methods> = {
@@ -44,7 +44,7 @@ interface Response {
   readonly error?: string
 }
 
-interface Waiting {
+interface PendingCall {
   resolve(result: unknown): void
   reject(error: Error): void
 }
@@ -56,24 +56,24 @@ interface Waiting {
  *     notify('x', body)  ── {call, body} ─────▶ x(body)
  *     request('x', body) ── {call, body, id} ─▶ x(body) ── {id, result} or {id, error} ──▶
  */
-export class WorkerChannel<Theirs extends Api<Theirs>, Ours extends Api<Ours>> {
+export class WorkerChannel<Remote extends Api<Remote>, Local extends Api<Local>> {
   private readonly port: ChannelPort
-  private readonly methods: Ours
-  private readonly waiting = new Map<number, Waiting>()
+  private readonly methods: Local
+  private readonly pending = new Map<number, PendingCall>()
   private lastId = 0
   private isClosed = false
 
   /** `methods` are the local methods that the other process may call. */
-  constructor(port: ChannelPort, methods: Ours) {
+  constructor(port: ChannelPort, methods: Local) {
     this.port = port
     this.methods = methods
-    port.onMessage((message, socket) => this.received(message as Request | Response, socket))
+    port.onMessage((message, socket) => this.onMessage(message as Request | Response, socket))
   }
 
   /** Calls a remote method without waiting for a response. */
-  tell<Name extends keyof Theirs & string>(
+  notify<Name extends keyof Remote & string>(
     call: Name,
-    body: Body<Theirs[Name]>,
+    body: Body<Remote[Name]>,
     socket?: Socket,
   ): void {
     if (!this.isClosed) this.port.send({ call, body } satisfies Request, socket)
@@ -86,56 +86,56 @@ export class WorkerChannel<Theirs extends Api<Theirs>, Ours extends Api<Ours>> {
 
   /** Resolves once the other process has read all earlier messages. Rejects like `request`. */
   async roundTrip(): Promise<void> {
-    await this.ask('' as keyof Theirs & string, undefined as never)
+    await this.request('' as keyof Remote & string, undefined as never)
   }
 
   /** Calls a remote method and returns its result. Rejects with a WorkerError, also on timeout. */
-  async ask<Name extends keyof Theirs & string>(
+  async request<Name extends keyof Remote & string>(
     call: Name,
-    body: Body<Theirs[Name]>,
-    withinMs?: number,
-  ): Promise<Result<Theirs[Name]>> {
+    body: Body<Remote[Name]>,
+    timeoutMs?: number,
+  ): Promise<Result<Remote[Name]>> {
     if (this.isClosed) throw new WorkerError('gone', 'the process has ended')
     const id = ++this.lastId
-    const response = new Promise((resolve, reject) => this.waiting.set(id, { resolve, reject }))
+    const response = new Promise((resolve, reject) => this.pending.set(id, { resolve, reject }))
     this.port.send({ call, body, id } satisfies Request)
     const expire = (): void => {
-      this.waiting.get(id)?.reject(new WorkerError('timeout', 'a worker did not respond in time'))
-      this.waiting.delete(id)
+      this.pending.get(id)?.reject(new WorkerError('timeout', 'a worker did not respond in time'))
+      this.pending.delete(id)
     }
-    const late =
-      withinMs === undefined ? undefined : setTimeout(expire, Math.min(withinMs, TIMER_MAX_MS))
-    return (await response.finally(() => clearTimeout(late))) as Result<Theirs[Name]>
+    const timer =
+      timeoutMs === undefined ? undefined : setTimeout(expire, Math.min(timeoutMs, TIMER_MAX_MS))
+    return (await response.finally(() => clearTimeout(timer))) as Result<Remote[Name]>
   }
 
   /** Rejects all pending calls. Called when the other process has exited. */
   close(): void {
     this.isClosed = true
-    for (const waiting of this.waiting.values()) {
-      waiting.reject(new WorkerError('gone', 'the process ended before it responded'))
+    for (const pendingCall of this.pending.values()) {
+      pendingCall.reject(new WorkerError('gone', 'the process ended before it responded'))
     }
-    this.waiting.clear()
+    this.pending.clear()
   }
 
-  private received(message: Request | Response, socket?: Socket): void {
-    if ('call' in message) return void this.run(message, socket)
-    const waiting = this.waiting.get(message.id)
-    this.waiting.delete(message.id)
-    if (message.error === undefined) waiting?.resolve(message.result)
-    else waiting?.reject(new WorkerError('failed', message.error))
+  private onMessage(message: Request | Response, socket?: Socket): void {
+    if ('call' in message) return void this.handleCall(message, socket)
+    const pendingCall = this.pending.get(message.id)
+    this.pending.delete(message.id)
+    if (message.error === undefined) pendingCall?.resolve(message.result)
+    else pendingCall?.reject(new WorkerError('failed', message.error))
   }
 
-  private async run({ call, body, id }: Request, socket?: Socket): Promise<void> {
+  private async handleCall({ call, body, id }: Request, socket?: Socket): Promise<void> {
     const method = (this.methods as unknown as Readonly<Record<string, AnyMethod>>)[call]
     if (id === undefined) return void method?.call(this.methods, body, socket)
-    const response = await attempt(id, async () => method?.call(this.methods, body))
+    const response = await runToResponse(id, async () => method?.call(this.methods, body))
     if (!this.isClosed) this.port.send(response)
   }
 }
 
 type AnyMethod = (body: unknown, socket?: Socket) => unknown
 
-async function attempt(id: number, run: () => Promise<unknown>): Promise<Response> {
+async function runToResponse(id: number, run: () => Promise<unknown>): Promise<Response> {
   try {
     return { id, result: await run() }
   } catch (error) {

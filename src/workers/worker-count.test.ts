@@ -4,18 +4,18 @@ import { section } from '../config/schema/section.ts'
 import {
   parseCpuMax,
   usableCores,
-  workerCount,
+  resolveWorkerCount,
   workerCountField,
-  workersWithin,
+  maxWorkersForMemory,
 } from './worker-count.ts'
 
 const root = section({ workers: workerCountField({ default: 1, help: 'Processes.' }) })
 const settingOf = (...argv: string[]) => loadConfig(root, { argv }).workers
 
 test('workers: defaults to one, and accepts a number or auto for one per core', () => {
-  expect(workerCount(settingOf())).toBe(1)
-  expect(workerCount(settingOf('--workers=3'))).toBe(3)
-  expect(workerCount(settingOf('--workers=auto'))).toBeGreaterThanOrEqual(1)
+  expect(resolveWorkerCount(settingOf())).toBe(1)
+  expect(resolveWorkerCount(settingOf('--workers=3'))).toBe(3)
+  expect(resolveWorkerCount(settingOf('--workers=auto'))).toBeGreaterThanOrEqual(1)
 })
 
 test.each(['0', '257', '1.5', 'many'])('workers: rejects %s', (text) => {
@@ -47,12 +47,12 @@ test.each([
   [1_024, 5],
   [Infinity, Infinity],
 ])('maxWorkersForMemory: %d MiB fits %d workers', (mib, count) => {
-  expect(workersWithin(mib * 2 ** 20)).toBe(count)
+  expect(maxWorkersForMemory(mib * 2 ** 20)).toBe(count)
 })
 
 test('workers: in a small container, auto resolves to one and an explicit number is unchanged', () => {
   const memory = vi.spyOn(process, 'constrainedMemory').mockReturnValue(256 * 2 ** 20)
   onTestFinished(() => memory.mockRestore())
-  expect(workerCount(settingOf('--workers=auto'))).toBe(1)
-  expect(workerCount(settingOf('--workers=3'))).toBe(3)
+  expect(resolveWorkerCount(settingOf('--workers=auto'))).toBe(1)
+  expect(resolveWorkerCount(settingOf('--workers=3'))).toBe(3)
 })

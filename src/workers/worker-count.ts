@@ -1,7 +1,12 @@
 import { readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
-import { defineField, type Field, type FieldOptions, type Kind } from '../config/schema/field.ts'
-import { BUFFER_SHARE, containerMemory } from './container-memory.ts'
+import {
+  defineField,
+  type Field,
+  type FieldOptions,
+  type FieldKind,
+} from '../config/schema/field.ts'
+import { BUFFER_FRACTION, getContainerMemory } from './container-memory.ts'
 
 const COUNT_MAX = 256
 
@@ -15,7 +20,7 @@ const AUTO = 0
 export function workerCountField(
   options: FieldOptions<number> & { readonly default: number },
 ): Field<number> {
-  const kind: Kind<number> = {
+  const kind: FieldKind<number> = {
     type: 'integer',
     allowed: `a whole number from 1 to ${COUNT_MAX}, or auto`,
     empty: 1,
@@ -34,15 +39,15 @@ export function workerCountField(
 }
 
 /** Resolves the setting to a number of workers. `auto` uses as many as cores and memory allow. */
-export function workerCount(setting: number): number {
+export function resolveWorkerCount(setting: number): number {
   if (setting !== AUTO) return setting
-  const cores = usableCores(availableParallelism(), cpuQuota())
-  return Math.min(cores, workersWithin(containerMemory()))
+  const cores = usableCores(availableParallelism(), readCpuQuota())
+  return Math.min(cores, maxWorkersForMemory(getContainerMemory()))
 }
 
 /** Returns how many workers fit in memory, after the buffers and the primary process. */
-export function workersWithin(memoryBytes: number): number {
-  return Math.max(1, Math.floor((memoryBytes * (1 - BUFFER_SHARE)) / PROCESS_BYTES) - 1)
+export function maxWorkersForMemory(memoryBytes: number): number {
+  return Math.max(1, Math.floor((memoryBytes * (1 - BUFFER_FRACTION)) / PROCESS_BYTES) - 1)
 }
 
 /** Caps `cores` at `quota`, the cgroup CPU limit in cores, which is undefined if unlimited. */
@@ -51,12 +56,12 @@ export function usableCores(cores: number, quota: number | undefined): number {
 }
 
 /** Reads the cgroup v2 or v1 CPU limit, from the paths at which containers see it. */
-function cpuQuota(): number | undefined {
+function readCpuQuota(): number | undefined {
   return (
-    parseCpuMax(textOf('/sys/fs/cgroup/cpu.max')) ??
+    parseCpuMax(readFileOrEmpty('/sys/fs/cgroup/cpu.max')) ??
     parseCpuMax(
-      `${textOf('/sys/fs/cgroup/cpu/cpu.cfs_quota_us')} ` +
-        textOf('/sys/fs/cgroup/cpu/cpu.cfs_period_us'),
+      `${readFileOrEmpty('/sys/fs/cgroup/cpu/cpu.cfs_quota_us')} ` +
+        readFileOrEmpty('/sys/fs/cgroup/cpu/cpu.cfs_period_us'),
     )
   )
 }
@@ -67,7 +72,7 @@ export function parseCpuMax(text: string): number | undefined {
   return quota > 0 && period > 0 ? quota / period : undefined
 }
 
-function textOf(path: string): string {
+function readFileOrEmpty(path: string): string {
   try {
     return readFileSync(path, 'utf8').trim()
   } catch {

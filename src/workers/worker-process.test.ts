@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
-import { WholeLines, PING_MS, WorkerSilence } from './worker-process.ts'
+import { LineBuffer, PING_INTERVAL_MS, WorkerWatchdog } from './worker-process.ts'
 
 test('LineBuffer: writes complete lines however the stream is split', () => {
   const text = '{"a":1}\n{"b":"ü"}\n\nlast'
   const bytes = Buffer.from(text)
   for (let cut = 0; cut <= bytes.length; cut++) {
     const written: string[] = []
-    const lines = new WholeLines((chunk) => written.push(Buffer.from(chunk).toString()))
+    const lines = new LineBuffer((chunk) => written.push(Buffer.from(chunk).toString()))
     lines.data(bytes.subarray(0, cut))
     lines.data(bytes.subarray(cut))
     lines.end()
@@ -18,10 +18,14 @@ test('LineBuffer: writes complete lines however the stream is split', () => {
 /**
  * Returns when a worker that last responded at time 0 is declared frozen, if within two minutes.
  */
-function frozenAtMs({ queuedShare = 0, isHeard = (nowMs) => nowMs === 0, stepMs = PING_MS }) {
-  const silence = new WorkerSilence(0)
+function frozenAtMs({
+  queuedShare = 0,
+  isHeard = (nowMs) => nowMs === 0,
+  stepMs = PING_INTERVAL_MS,
+}) {
+  const silence = new WorkerWatchdog(0)
   for (let nowMs = 0; nowMs < 120_000; nowMs += stepMs) {
-    if (isHeard(nowMs)) silence.heard()
+    if (isHeard(nowMs)) silence.recordMessage()
     if (silence.isFrozen(nowMs, () => 1_000_000 + nowMs * queuedShare)) return nowMs
   }
   return undefined

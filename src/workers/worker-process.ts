@@ -11,7 +11,7 @@ export interface WorkerProgram {
 }
 
 /** Why a process exited, as log fields. */
-export interface WorkerEnd {
+export interface WorkerExit {
   readonly 'exit-code'?: number
   readonly signal?: string
   readonly reason?: string
@@ -21,18 +21,18 @@ export interface WorkerEnd {
  * A worker child process and its RPC channel. A frozen worker is killed and then treated like one
  * that crashed.
  */
-export class WorkerProcess<Theirs extends Api<Theirs>, Ours extends Api<Ours>> {
-  readonly channel: WorkerChannel<Theirs, Ours>
+export class WorkerProcess<Remote extends Api<Remote>, Local extends Api<Local>> {
+  readonly channel: WorkerChannel<Remote, Local>
   /** Resolves once the process has exited and all its output and messages have been read. */
-  readonly ended: Promise<WorkerEnd>
+  readonly ended: Promise<WorkerExit>
   private readonly child: ChildProcess
-  private readonly silence = new WorkerSilence(performance.now())
-  private killedFor: Pick<WorkerEnd, 'reason'> = {}
+  private readonly watchdog = new WorkerWatchdog(performance.now())
+  private killReason: Pick<WorkerExit, 'reason'> = {}
 
   /** `writeLines` receives the worker's log output. */
   constructor(
     { file, args, env }: WorkerProgram,
-    methods: Ours,
+    methods: Local,
     writeLines: (lines: Uint8Array) => void,
   ) {
     const child = spawn(file, args, {
@@ -41,7 +41,7 @@ export class WorkerProcess<Theirs extends Api<Theirs>, Ours extends Api<Ours>> {
       serialization: 'advanced',
     })
     this.child = child
-    const log = new WholeLines(writeLines)
+    const log = new LineBuffer(writeLines)
     child.stderr?.on('data', (chunk: Buffer) => log.data(chunk))
     child.stderr?.once('end', () => log.end())
     this.channel = new WorkerChannel(
@@ -56,16 +56,16 @@ export class WorkerProcess<Theirs extends Api<Theirs>, Ours extends Api<Ours>> {
       },
       methods,
     )
-    child.on('message', () => this.silence.heard())
-    const watch = setInterval(() => this.watch(), PING_MS).unref()
+    child.on('message', () => this.watchdog.recordMessage())
+    const pingTimer = setInterval(() => this.watch(), PING_INTERVAL_MS).unref()
     this.ended = new Promise((resolve) => {
       child.once('error', (error) => resolve({ reason: error.message }))
       child.once('close', (code, signal) => {
-        resolve(signal === null ? { 'exit-code': code ?? 0 } : { signal, ...this.killedFor })
+        resolve(signal === null ? { 'exit-code': code ?? 0 } : { signal, ...this.killReason })
       })
     })
     void this.ended.finally(() => {
-      clearInterval(watch)
+      clearInterval(pingTimer)
       this.channel.close()
     })
   }
@@ -79,17 +79,17 @@ export class WorkerProcess<Theirs extends Api<Theirs>, Ours extends Api<Ours>> {
   }
 
   /** Waits for the process to exit, and kills it after `timeoutMs`. */
-  async endedWithin(withinMs: number): Promise<void> {
-    const late = setTimeout(() => this.kill(), withinMs)
+  async waitForExit(timeoutMs: number): Promise<void> {
+    const killTimer = setTimeout(() => this.kill(), timeoutMs)
     await this.ended
-    clearTimeout(late)
+    clearTimeout(killTimer)
   }
 
   private watch(): void {
-    if (!this.silence.isFrozen(performance.now(), () => queuedMsOf(this.pid))) {
+    if (!this.watchdog.isFrozen(performance.now(), () => readRunQueueMs(this.pid))) {
       return this.channel.ping()
     }
-    this.killedFor = { reason: 'it was frozen' }
+    this.killReason = { reason: 'it was frozen' }
     this.kill()
   }
 }
@@ -98,7 +98,7 @@ export class WorkerProcess<Theirs extends Api<Theirs>, Ours extends Api<Ours>> {
  * Returns how long a process has waited in the CPU run queue, or 0 if the system does not report
  * it.
  */
-function queuedMsOf(pid: number | undefined): number {
+function readRunQueueMs(pid: number | undefined): number {
   try {
     const [, queuedNs] = readFileSync(`/proc/${pid}/schedstat`, 'latin1').split(' ')
     return Number(queuedNs ?? 0) / 1e6
@@ -115,33 +115,34 @@ function withoutServer(socket: Socket | undefined): Socket | undefined {
   return socket && Object.assign(socket, { server: undefined })
 }
 
-const LINE_END = 0x0a
+const LINE_FEED = 0x0a
 
 /** Buffers a byte stream and writes only complete lines, so that processes can share one log. */
-export class WholeLines {
+export class LineBuffer {
   private readonly write: (lines: Uint8Array) => void
-  private rest: Buffer = Buffer.alloc(0)
+  private partialLine: Buffer = Buffer.alloc(0)
 
   constructor(write: (lines: Uint8Array) => void) {
     this.write = write
   }
 
   data(chunk: Buffer): void {
-    const bytes = this.rest.length === 0 ? chunk : Buffer.concat([this.rest, chunk])
-    const end = bytes.lastIndexOf(LINE_END) + 1
+    const bytes = this.partialLine.length === 0 ? chunk : Buffer.concat([this.partialLine, chunk])
+    const end = bytes.lastIndexOf(LINE_FEED) + 1
     if (end > 0) this.write(bytes.subarray(0, end))
-    this.rest = bytes.subarray(end)
+    this.partialLine = bytes.subarray(end)
   }
 
   /** Writes any unterminated last line, such as one from a process that crashed. */
   end(): void {
-    if (this.rest.length > 0) this.write(Buffer.concat([this.rest, Buffer.of(LINE_END)]))
-    this.rest = Buffer.alloc(0)
+    if (this.partialLine.length > 0)
+      this.write(Buffer.concat([this.partialLine, Buffer.of(LINE_FEED)]))
+    this.partialLine = Buffer.alloc(0)
   }
 }
 
 /** How often a worker is pinged and checked for responsiveness. */
-export const PING_MS = 500
+export const PING_INTERVAL_MS = 500
 
 /** A worker that has been able to run for this long without sending anything is frozen. */
 const FROZEN_MS = 8_000
@@ -153,37 +154,37 @@ const FROZEN_AT_START_MS = 60_000
  * Detects a frozen worker. It counts only time in which the worker could have responded, excluding
  * time that the worker waited for a CPU or that the watching process was itself paused.
  */
-export class WorkerSilence {
+export class WorkerWatchdog {
   private limitMs = FROZEN_AT_START_MS
   private silentMs = 0
-  private lookedMs: number
+  private checkedAtMs: number
   /**
    * The run queue time when the silence began. Undefined until the second check after a message.
    */
   private firstQueuedMs: number | undefined
-  private wasHeard = false
+  private hasNewMessage = false
 
   constructor(nowMs: number) {
-    this.lookedMs = nowMs
+    this.checkedAtMs = nowMs
   }
 
   /** Records that the worker sent a message. */
-  heard(): void {
-    this.wasHeard = true
+  recordMessage(): void {
+    this.hasNewMessage = true
     this.limitMs = FROZEN_MS
   }
 
   /** Called every PING_INTERVAL_MS. `queuedMs` returns the worker's total run queue time. */
   isFrozen(nowMs: number, queuedMs: () => number): boolean {
-    const passedMs = Math.min(nowMs - this.lookedMs, 2 * PING_MS)
-    this.lookedMs = nowMs
-    if (this.wasHeard) {
-      this.wasHeard = false
+    const elapsedMs = Math.min(nowMs - this.checkedAtMs, 2 * PING_INTERVAL_MS)
+    this.checkedAtMs = nowMs
+    if (this.hasNewMessage) {
+      this.hasNewMessage = false
       this.silentMs = 0
       this.firstQueuedMs = undefined
       return false
     }
-    this.silentMs += passedMs
+    this.silentMs += elapsedMs
     const queued = queuedMs()
     this.firstQueuedMs ??= queued
     return this.silentMs - (queued - this.firstQueuedMs) >= this.limitMs

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { WorkerDeaths } from './worker-supervisor.ts'
+import { RestartBackoff } from './worker-supervisor.ts'
 
 test('RestartBackoff: each restart waits longer, and the fifth death gives up', () => {
-  const deaths = new WorkerDeaths()
-  expect([0, 10, 20, 59_000, 59_999].map((nowMs) => deaths.delayAfter(nowMs))).toEqual([
+  const deaths = new RestartBackoff()
+  expect([0, 10, 20, 59_000, 59_999].map((nowMs) => deaths.nextDelayMs(nowMs))).toEqual([
     50,
     100,
     200,
@@ -13,8 +13,8 @@ test('RestartBackoff: each restart waits longer, and the fifth death gives up', 
 })
 
 test('RestartBackoff: forgets a death after a minute', () => {
-  const deaths = new WorkerDeaths()
+  const deaths = new RestartBackoff()
   for (let nowMs = 0; nowMs < 600_000; nowMs += 20_000) {
-    expect(deaths.delayAfter(nowMs)).toBeLessThanOrEqual(200)
+    expect(deaths.nextDelayMs(nowMs)).toBeLessThanOrEqual(200)
   }
 })

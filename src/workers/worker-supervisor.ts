@@ -1,13 +1,13 @@
 import type { Logger } from '../log/logger.ts'
-import { growingMs } from '../std/backoff.ts'
-import type { WorkerEnd } from './worker-process.ts'
+import { exponentialDelayMs } from '../std/backoff.ts'
+import type { WorkerExit } from './worker-process.ts'
 
 /** Restarts workers that die, and gives up on a crash loop. */
 export class WorkerSupervisor {
   /** Resolves when the supervisor gives up restarting workers. */
   readonly failed: Promise<Error>
   private readonly logger: Logger
-  private readonly deaths = new WorkerDeaths()
+  private readonly backoff = new RestartBackoff()
   private giveUp: (error: Error) => void = () => {}
 
   constructor(logger: Logger) {
@@ -20,11 +20,11 @@ export class WorkerSupervisor {
   /**
    * Handles a worker's death: calls `restart` after a backoff, unless too many workers have died.
    */
-  died(worker: string | number, end: WorkerEnd, replace: () => void): void {
-    this.logger.error('worker died', { worker, ...end })
-    const delayMs = this.deaths.delayAfter(performance.now())
+  onWorkerDied(worker: string | number, exit: WorkerExit, restart: () => void): void {
+    this.logger.error('worker died', { worker, ...exit })
+    const delayMs = this.backoff.nextDelayMs(performance.now())
     if (delayMs === undefined) this.giveUp(new Error('five workers died within a minute'))
-    else setTimeout(replace, delayMs)
+    else setTimeout(restart, delayMs)
   }
 }
 
@@ -36,13 +36,15 @@ const WINDOW_MS = 60_000
 const FIRST_DELAY_MS = 50
 
 /** Computes the backoff for restarting workers. */
-export class WorkerDeaths {
-  private times: readonly number[] = []
+export class RestartBackoff {
+  private deathTimesMs: readonly number[] = []
 
   /** Records a death. Returns the delay before the restart, or undefined to give up. */
-  delayAfter(nowMs: number): number | undefined {
-    this.times = [...this.times.filter((timeMs) => timeMs > nowMs - WINDOW_MS), nowMs]
-    const count = this.times.length
-    return count >= DEATHS_MAX ? undefined : growingMs(count - 1, { minMs: FIRST_DELAY_MS })
+  nextDelayMs(nowMs: number): number | undefined {
+    this.deathTimesMs = [...this.deathTimesMs.filter((timeMs) => timeMs > nowMs - WINDOW_MS), nowMs]
+    const count = this.deathTimesMs.length
+    return count >= DEATHS_MAX
+      ? undefined
+      : exponentialDelayMs(count - 1, { minMs: FIRST_DELAY_MS })
   }
 }

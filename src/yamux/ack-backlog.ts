@@ -14,7 +14,7 @@ export interface Opener {
 export class AckBacklog {
   private readonly slotsMax: number
   private readonly waiting = new Set<Opener>()
-  private taken = 0
+  private usedSlots = 0
 
   constructor(slotsMax: number) {
     this.slotsMax = slotsMax
@@ -22,8 +22,8 @@ export class AckBacklog {
 
   /** Takes a slot. If none is free, queues `opener` and returns false. */
   claim(opener: Opener): boolean {
-    if (this.taken < this.slotsMax) {
-      this.taken += 1
+    if (this.usedSlots < this.slotsMax) {
+      this.usedSlots += 1
       return true
     }
     this.waiting.add(opener)
@@ -31,16 +31,16 @@ export class AckBacklog {
   }
 
   release(): void {
-    this.taken -= 1
+    this.usedSlots -= 1
     for (const opener of this.waiting) {
-      if (this.taken >= this.slotsMax) return
+      if (this.usedSlots >= this.slotsMax) return
       this.waiting.delete(opener)
       opener.openNow()
     }
   }
 
   /** Removes `opener` from the queue. */
-  leave(opener: Opener): void {
+  remove(opener: Opener): void {
     this.waiting.delete(opener)
   }
 

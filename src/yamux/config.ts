@@ -1,5 +1,5 @@
-import type { HeldBudget } from '../std/held-budget.ts'
-import type { Strain } from './strain.ts'
+import type { ReceiveBudget } from '../std/receive-budget.ts'
+import type { OverloadDetector } from './overload-detector.ts'
 import { INITIAL_FLIGHT_BYTES } from './flight-limit.ts'
 
 export interface SessionConfig {
@@ -33,7 +33,7 @@ export interface SessionConfig {
   /** A description of `heldBytesMax`, which both peers log when it is exceeded. */
   readonly heldBytesName: string
   /** A limit on received but unconsumed bytes that is shared with other sessions. */
-  readonly budget?: HeldBudget | undefined
+  readonly budget?: ReceiveBudget | undefined
   /**
    * Maximum number of unacknowledged SYNs. Further streams wait. Go peers reset streams beyond 256.
    */
@@ -47,7 +47,7 @@ export interface SessionConfig {
   /** How long a silent session keeps its streams. With 0, it closes immediately. */
   readonly outageTimeoutMs: number
   /** Extends the keep-alive interval and timeout during overload. Shared by a process's tunnels. */
-  readonly strain?: Strain
+  readonly overload?: OverloadDetector
   /** If set, pings measure the RTT at the start of the session and at least this often. */
   readonly rttIntervalMs?: number
   /**
@@ -105,7 +105,7 @@ export const OUTAGE_TIMEOUT_MS = { default: 120_000, max: 900_000 } as const
  * listeners rarely has to. Go Piko agents get the slower defaults above: they may exit when a
  * tunnel closes, so it must survive a short outage.
  */
-export const WATCHFUL_KEEP_ALIVE = {
+export const FAST_KEEP_ALIVE = {
   listener: { keepAliveIntervalMs: 5_000, keepAliveTimeoutMs: 3_000, rttIntervalMs: 15_000 },
   server: { keepAliveIntervalMs: 6_000, keepAliveTimeoutMs: 2_000 },
 } as const

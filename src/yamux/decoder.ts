@@ -26,28 +26,31 @@ export class FrameDecoder {
   streamId = 0
   length = 0
   /** The most recent chunk of payload. Valid after a `payload` result. */
-  payload: Uint8Array = NOTHING
+  payload: Uint8Array = EMPTY
   /** Bytes of the current payload that have not arrived yet. */
   payloadLeft = 0
 
-  private chunk: Uint8Array = NOTHING
+  private chunk: Uint8Array = EMPTY
   private offset = 0
   /** Buffers a header that is split across chunks. Allocated on first use. */
-  private partial: Uint8Array | undefined
+  private partialHeader: Uint8Array | undefined
   private partialLength = 0
 
   /** Supplies the next bytes. Call it only after `next` has returned `starved`. */
   push(bytes: Uint8Array): void {
-    assert(this.offset === this.chunk.length, 'the previous chunk is fully decoded before the next is pushed')
+    assert(
+      this.offset === this.chunk.length,
+      'the previous chunk is fully decoded before the next is pushed',
+    )
     this.chunk = bytes
     this.offset = 0
   }
 
   next(): DecodedPart {
     const available = this.chunk.length - this.offset
-    if (available === 0) return this.starve()
+    if (available === 0) return this.releaseChunk()
     if (this.payloadLeft > 0) return this.takePayload(available)
-    if (this.partialLength > 0 || available < HEADER_BYTES) return this.gatherHeader(available)
+    if (this.partialLength > 0 || available < HEADER_BYTES) return this.bufferHeader(available)
     this.takeHeader(this.chunk, this.offset)
     this.offset += HEADER_BYTES
     return 'frame'
@@ -68,25 +71,28 @@ export class FrameDecoder {
     if (this.typeAndFlags >>> 16 === FrameType.data) this.payloadLeft = this.length
   }
 
-  private gatherHeader(available: number): DecodedPart {
-    this.partial ??= new Uint8Array(HEADER_BYTES)
+  private bufferHeader(available: number): DecodedPart {
+    this.partialHeader ??= new Uint8Array(HEADER_BYTES)
     const count = Math.min(available, HEADER_BYTES - this.partialLength)
-    this.partial.set(this.chunk.subarray(this.offset, this.offset + count), this.partialLength)
+    this.partialHeader.set(
+      this.chunk.subarray(this.offset, this.offset + count),
+      this.partialLength,
+    )
     this.offset += count
     this.partialLength += count
-    if (this.partialLength < HEADER_BYTES) return this.starve()
+    if (this.partialLength < HEADER_BYTES) return this.releaseChunk()
     this.partialLength = 0
-    this.takeHeader(this.partial, 0)
+    this.takeHeader(this.partialHeader, 0)
     return 'frame'
   }
 
   /** Releases the chunk, so that an idle session does not keep a transport's buffer alive. */
-  private starve(): DecodedPart {
-    this.chunk = NOTHING
+  private releaseChunk(): DecodedPart {
+    this.chunk = EMPTY
     this.offset = 0
-    this.payload = NOTHING
+    this.payload = EMPTY
     return 'starved'
   }
 }
 
-const NOTHING = new Uint8Array(0)
+const EMPTY = new Uint8Array(0)

@@ -1,15 +1,15 @@
 import { expect, test } from 'vitest'
-import { goAwayCodeOf, YAMUX_ERRORS, YamuxError } from './errors.ts'
+import { toGoAwayCode, YAMUX_ERRORS, YamuxError } from './errors.ts'
 import type { YamuxErrorCode } from './errors.ts'
 
 const codes = Object.keys(YAMUX_ERRORS) as YamuxErrorCode[]
 
 test('toGoAwayCode: only session errors have a code, and it is never `normal`', () => {
-  const told = codes.filter((code) => goAwayCodeOf(new YamuxError(code)) !== undefined)
+  const told = codes.filter((code) => toGoAwayCode(new YamuxError(code)) !== undefined)
   expect(told).toEqual(['protocol', 'flood', 'keep-alive-timeout'])
   for (const code of told) {
     expect(YAMUX_ERRORS[code].ends).toBe('session')
-    expect(goAwayCodeOf(new YamuxError(code))).toBeGreaterThan(0)
+    expect(toGoAwayCode(new YamuxError(code))).toBeGreaterThan(0)
   }
 })
 

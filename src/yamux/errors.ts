@@ -1,7 +1,7 @@
 import { CodedError } from '../std/errors.ts'
 import type { GoAwayCode } from './frame.ts'
 
-interface ErrorRow {
+interface ErrorInfo {
   readonly ends: 'stream' | 'session'
   readonly text: string
   /** The GoAway code to send when this error closes the session, if any. */
@@ -40,7 +40,7 @@ export const YAMUX_ERRORS = {
   'connection-lost': { ends: 'session', text: 'the connection was lost' },
   /** The session was closed locally. */
   closed: { ends: 'session', text: 'the session was closed' },
-} as const satisfies Record<string, ErrorRow>
+} as const satisfies Record<string, ErrorInfo>
 
 export type YamuxErrorCode = keyof typeof YAMUX_ERRORS
 
@@ -71,7 +71,7 @@ export function peerReason({ code, message }: YamuxError): string | undefined {
 }
 
 /** Returns the GoAway code for `error`. This is the only mapping from errors to GoAway codes. */
-export function goAwayCodeOf(error: YamuxError): GoAwayCode | undefined {
-  const row: ErrorRow = YAMUX_ERRORS[error.code]
-  return row.goAway
+export function toGoAwayCode(error: YamuxError): GoAwayCode | undefined {
+  const info: ErrorInfo = YAMUX_ERRORS[error.code]
+  return info.goAway
 }

@@ -105,16 +105,19 @@ function transfer({ laterRttMs, ...shape }, seed, isDirect = false) {
 
 const median = (values) => values.toSorted((a, b) => a - b)[values.length >> 1]
 
-test.each(Object.entries(LINKS))('FlightLimit: matches the throughput of a direct TCP flow: %s', (_, shape) => {
-  const seeds = [1, 2, 3]
-  const own = seeds.map((seed) => transfer(shape, seed))
-  const direct = median(seeds.map((seed) => transfer(shape, seed, true).share))
-  expect(median(own.map(({ share }) => share)) / direct).toBeGreaterThan(0.8)
-  // The link's own maximum RTT.
-  const { rttMs, laterRttMs = rttMs, jitterMs = 0 } = shape
-  const linkMs = laterRttMs + 2 * jitterMs
-  expect(median(own.map(({ requestMs }) => requestMs))).toBeLessThan(5 * linkMs)
-})
+test.each(Object.entries(LINKS))(
+  'FlightLimit: matches the throughput of a direct TCP flow: %s',
+  (_, shape) => {
+    const seeds = [1, 2, 3]
+    const own = seeds.map((seed) => transfer(shape, seed))
+    const direct = median(seeds.map((seed) => transfer(shape, seed, true).share))
+    expect(median(own.map(({ share }) => share)) / direct).toBeGreaterThan(0.8)
+    // The link's own maximum RTT.
+    const { rttMs, laterRttMs = rttMs, jitterMs = 0 } = shape
+    const linkMs = laterRttMs + 2 * jitterMs
+    expect(median(own.map(({ requestMs }) => requestMs))).toBeLessThan(5 * linkMs)
+  },
+)
 
 // A late-joining flow's share depends heavily on its first losses, even for a direct flow. So this
 // only checks that the limit never leaves TCP short of data to send.

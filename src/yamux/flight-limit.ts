@@ -10,27 +10,27 @@ export const INITIAL_FLIGHT_BYTES = 16 * 1024
 const LIMIT_BYTES_MIN = 4 * 1024
 const LIMIT_BYTES_MAX = 64 * 1024 * 1024
 
-const MARKS_PER_LIMIT = 4
+const MARKERS_PER_LIMIT = 4
 
 /** A frame is at most an eighth of the limit, so that streams interleave finely on a slow link. */
 const FRAMES_PER_LIMIT = 8
 const FRAME_BYTES_MAX = 65_536
 
 /** The target queueing delay is half an RTT, but at least this long. */
-const TARGET_MS_MIN = 50
+const TARGET_DELAY_MS_MIN = 50
 
 /**
  * The interval between markers on a link that is not saturated. More frequent markers show that the
  * limit is needlessly small. Even with a large limit they are sent this often, in case the link has
  * slowed down.
  */
-const MARK_INTERVAL_MS = 100
+const MARKER_INTERVAL_MS = 100
 
 /**
  * A token bucket for markers. Even with `markIfDue`'s exceptions, they stay below 100 per second.
  */
-const MARKS_PER_SECOND = 70
-const MARKS_AT_ONCE = 12
+const MARKERS_PER_SECOND = 70
+const MARKER_BURST = 12
 
 /** The base delay is stale once no sample has come close to it for this long and this many RTTs. */
 const BASE_AGE_MS = 10_000
@@ -40,7 +40,7 @@ const BASE_AGE_ROUND_TRIPS = 32
 const UNMEASURED_BYTES_MAX = INITIAL_WINDOW_BYTES / 2
 
 /** A snapshot of the sender's state when a ping was sent. */
-interface Mark extends Departure {
+interface Marker extends Departure {
   readonly flightBytes: number
   readonly limitBytes: number
   readonly receivedBytes: number
@@ -79,7 +79,7 @@ export interface FlightHost {
  * estimates that such delays require.
  */
 export class FlightLimit {
-  readonly pings: Pings<Mark>
+  readonly pings: Pings<Marker>
   sentBytes = 0
   deliveredBytes = 0
   /** Total payload bytes received from the peer. */
@@ -95,14 +95,14 @@ export class FlightLimit {
   private markedReceivedBytes = 0
   private readonly delays = new LinkDelays()
   private baseSeenMs = 0
-  private readonly queuesMs: number[] = []
-  private tokens = MARKS_AT_ONCE
-  private tokensMs = 0
+  private readonly recentQueueDelaysMs: number[] = []
+  private tokens = MARKER_BURST
+  private refilledAtMs = 0
   /** `starting` lasts until a queue first forms. `probing` lasts from a drain's end to its pong. */
   private phase: 'starting' | 'steady' | 'draining' | 'probing' = 'starting'
   private drainsToBytes = 0
   /** Each pong lets one frame through, so that sparse streams cannot starve bulk streams. */
-  private hasTurn = false
+  private hasFrameCredit = false
 
   /** An initial limit of `Infinity` disables limiting. */
   constructor(host: FlightHost, initialBytes: number) {
@@ -114,7 +114,7 @@ export class FlightLimit {
   /** True if streams must wait for a pong before sending more. */
   get isReached(): boolean {
     if (this.phase === 'draining') return true
-    return this.sentBytes - this.deliveredBytes >= this.limitBytes && !this.hasTurn
+    return this.sentBytes - this.deliveredBytes >= this.limitBytes && !this.hasFrameCredit
   }
 
   /** The current maximum payload size of a frame. */
@@ -129,30 +129,33 @@ export class FlightLimit {
    * longer delay is attributed to the link.
    */
   get creditRttMs(): number {
-    const { rttMs = 0, minRttMs, peerTellsClock } = this.pings
-    if (!peerTellsClock) return Math.min(rttMs, minRttMs)
-    return Math.min(rttMs, Math.max(2 * minRttMs + this.delays.queueMs, rttMs - TARGET_MS_MIN))
+    const { rttMs = 0, minRttMs, peerReportsClock } = this.pings
+    if (!peerReportsClock) return Math.min(rttMs, minRttMs)
+    return Math.min(
+      rttMs,
+      Math.max(2 * minRttMs + this.delays.queueMs, rttMs - TARGET_DELAY_MS_MIN),
+    )
   }
 
   /** True if `creditRttMs` needs a new ping, in case the RTT has changed during a transfer. */
-  get isCreditRttOld(): boolean {
+  get isCreditRttStale(): boolean {
     const unmeasuredBytes = this.receivedBytes - this.markedReceivedBytes
-    return this.pings.peerTellsClock && unmeasuredBytes >= UNMEASURED_BYTES_MAX
+    return this.pings.peerReportsClock && unmeasuredBytes >= UNMEASURED_BYTES_MAX
   }
 
   /** Records a written frame. `isSparse` means that it bypassed the limit. */
-  sent(byteCount: number, isSparse: boolean): void {
+  onSent(byteCount: number, isSparse: boolean): void {
     this.sentBytes += byteCount
-    this.hasTurn &&= isSparse
+    this.hasFrameCredit &&= isSparse
     this.markIfDue()
   }
 
   /** Sends a marker: a ping whose pong confirms delivery of all earlier bytes. */
-  mark(nowMs: number): void {
+  sendMarker(nowMs: number): void {
     const { sentBytes, receivedBytes, limitBytes, pings } = this
     const flightBytes = sentBytes - this.deliveredBytes
-    const isQuarter = sentBytes - this.markedBytes >= limitBytes / MARKS_PER_LIMIT
-    const isDense = isQuarter && nowMs - pings.sentMs < MARK_INTERVAL_MS
+    const isQuarter = sentBytes - this.markedBytes >= limitBytes / MARKERS_PER_LIMIT
+    const isDense = isQuarter && nowMs - pings.sentMs < MARKER_INTERVAL_MS
     if (!pings.isFull) this.markedBytes = sentBytes
     this.markedReceivedBytes = receivedBytes
     const followsDrain = this.phase === 'probing'
@@ -164,44 +167,46 @@ export class FlightLimit {
   }
 
   /** Handles a pong. */
-  answered(value: number, peerClockMs: number, nowMs: number): void {
-    const roundTrip = this.pings.answered(value, peerClockMs, nowMs)
+  onPong(value: number, peerClockMs: number, nowMs: number): void {
+    const roundTrip = this.pings.onPong(value, peerClockMs, nowMs)
     if (roundTrip === undefined || this.limitBytes === Infinity) return
     const { sentBytes, flightBytes, receivedBytes } = roundTrip.note
-    if (flightBytes === 0 && receivedBytes === this.receivedBytes) this.pings.wasIdle()
+    if (flightBytes === 0 && receivedBytes === this.receivedBytes) this.pings.resetMinRtt()
     this.deliveredBytes = sentBytes
-    this.hasTurn = true
+    this.hasFrameCredit = true
     this.adapt(roundTrip, nowMs)
     if (this.phase === 'draining' && this.deliveredBytes >= this.drainsToBytes) {
       this.phase = 'probing'
-      this.mark(nowMs)
-    } else if (this.phase === 'draining' && this.markedBytes < this.drainsToBytes) this.mark(nowMs)
+      this.sendMarker(nowMs)
+    } else if (this.phase === 'draining' && this.markedBytes < this.drainsToBytes)
+      this.sendMarker(nowMs)
     else this.markIfDue()
   }
 
-  private adapt(roundTrip: RoundTrip<Mark>, nowMs: number): void {
-    const { note: mark, rttMs } = roundTrip
+  private adapt(roundTrip: RoundTrip<Marker>, nowMs: number): void {
+    const { note: marker, rttMs } = roundTrip
     // The next ping's pong may overtake the probe's, in which case it serves as the probe.
-    const endsDrain = this.phase === 'probing' && mark.followsDrain
+    const endsDrain = this.phase === 'probing' && marker.followsDrain
     if (endsDrain) {
       this.phase = 'steady'
       this.peakBytes = 0
     }
     // The first sample has no baseline to compare with.
     const isFirst = this.delays.latest === undefined
-    this.delays.measured(roundTrip, endsDrain || mark.flightBytes === 0, nowMs)
+    this.delays.addSample(roundTrip, endsDrain || marker.flightBytes === 0, nowMs)
     const { queueMs, pathMs, packetMs } = this.delays
     const excessMs = (queueMs + this.standingQueueMs(queueMs)) / 2
-    const targetMs = Math.max(TARGET_MS_MIN, (pathMs - packetMs) / 2)
+    const targetMs = Math.max(TARGET_DELAY_MS_MIN, (pathMs - packetMs) / 2)
     const isQueueShort = queueMs < targetMs / 4
     if (isQueueShort) this.baseSeenMs = nowMs
     else if (this.phase === 'starting') this.phase = 'steady'
     if (isFirst) return
     const growth = this.phase === 'starting' ? 3 : 2
-    const aimedMs = rttMs - excessMs + targetMs
-    this.resize(mark, isQueueShort ? growth : Math.min(growth, aimedMs / rttMs))
-    const isOld = nowMs - this.baseSeenMs > Math.max(BASE_AGE_MS, BASE_AGE_ROUND_TRIPS * aimedMs)
-    if (this.phase === 'steady' && (isOld || this.limitBytes <= this.peakBytes / 2)) {
+    const targetRttMs = rttMs - excessMs + targetMs
+    this.resize(marker, isQueueShort ? growth : Math.min(growth, targetRttMs / rttMs))
+    const isBaseStale =
+      nowMs - this.baseSeenMs > Math.max(BASE_AGE_MS, BASE_AGE_ROUND_TRIPS * targetRttMs)
+    if (this.phase === 'steady' && (isBaseStale || this.limitBytes <= this.peakBytes / 2)) {
       this.phase = 'draining'
       this.drainsToBytes = this.sentBytes
     }
@@ -213,12 +218,12 @@ export class FlightLimit {
    * just before.
    */
   private standingQueueMs(queueMs: number): number {
-    if (this.queuesMs.push(queueMs) > MARKS_PER_LIMIT) this.queuesMs.shift()
-    return Math.min(...this.queuesMs)
+    if (this.recentQueueDelaysMs.push(queueMs) > MARKERS_PER_LIMIT) this.recentQueueDelaysMs.shift()
+    return Math.min(...this.recentQueueDelaysMs)
   }
 
   /** Updates the limit by applying `gain` to the bytes that were in flight at the marker. */
-  private resize({ flightBytes, limitBytes, isDense }: Mark, gain: number): void {
+  private resize({ flightBytes, limitBytes, isDense }: Marker, gain: number): void {
     if (gain >= 1) {
       const usedBytes = isDense && gain >= 2 ? limitBytes : Math.min(flightBytes, limitBytes)
       this.limitBytes = Math.max(this.limitBytes, usedBytes * gain)
@@ -235,20 +240,20 @@ export class FlightLimit {
   private markIfDue(): void {
     const { limitBytes, pings, host } = this
     const unmarkedBytes = this.sentBytes - this.markedBytes
-    if (unmarkedBytes < limitBytes / MARKS_PER_LIMIT) {
-      if (unmarkedBytes < INITIAL_FLIGHT_BYTES || host.nowMs - pings.sentMs < MARK_INTERVAL_MS)
+    if (unmarkedBytes < limitBytes / MARKERS_PER_LIMIT) {
+      if (unmarkedBytes < INITIAL_FLIGHT_BYTES || host.nowMs - pings.sentMs < MARKER_INTERVAL_MS)
         return
       if (limitBytes === Infinity) return
     }
     if (pings.isFull) return
     const nowMs = host.clockMs()
-    const earned = ((nowMs - this.tokensMs) * MARKS_PER_SECOND) / 1_000
-    this.tokens = Math.min(MARKS_AT_ONCE, this.tokens + Math.max(0, earned))
-    this.tokensMs = nowMs
+    const refill = ((nowMs - this.refilledAtMs) * MARKERS_PER_SECOND) / 1_000
+    this.tokens = Math.min(MARKER_BURST, this.tokens + Math.max(0, refill))
+    this.refilledAtMs = nowMs
     // Blocked streams need a pong to continue. That pong doubles the limit, so this is rare.
     const isNeeded = pings.unansweredCount === 0 && unmarkedBytes >= limitBytes
     if (this.tokens < 1 && !isNeeded) return
     this.tokens -= 1
-    this.mark(nowMs)
+    this.sendMarker(nowMs)
   }
 }

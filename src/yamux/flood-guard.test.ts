@@ -8,7 +8,7 @@ test.each(Object.entries(FLOOD_LIMITS) as [FloodKind, number][])(
     const guard = new FloodGuard()
     for (let round = 0; round < 2; round++) {
       let admitted = 0
-      while (guard.admits(kind)) admitted += 1
+      while (guard.allow(kind)) admitted += 1
       expect(admitted).toBe(max)
       guard.tick()
     }

@@ -33,11 +33,11 @@ export type FloodKind = keyof typeof FLOOD_LIMITS
 
 /** Counts cheap frames per tick. Ticks are about a second apart. */
 export class FloodGuard {
-  private counts: Record<FloodKind, number> = { ...NONE }
+  private counts: Record<FloodKind, number> = { ...ZERO_COUNTS }
   private isClean = true
 
   /** Counts one frame. Returns false if it exceeds the limit. */
-  admits(kind: FloodKind): boolean {
+  allow(kind: FloodKind): boolean {
     this.isClean = false
     this.counts[kind] += 1
     return this.counts[kind] <= FLOOD_LIMITS[kind]
@@ -45,13 +45,13 @@ export class FloodGuard {
 
   tick(): void {
     if (this.isClean) return
-    this.counts = { ...NONE }
+    this.counts = { ...ZERO_COUNTS }
     this.isClean = true
   }
 }
 
 /** Frames cannot arrive later than this, because such a delay would have closed the session. */
-const LATE_MS = 60_000
+const LATE_FRAME_TTL_MS = 60_000
 
 /**
  * An allowance for frames that arrive for streams that this side has already closed. The peer sent
@@ -59,24 +59,24 @@ const LATE_MS = 60_000
  * allowance. Each late frame uses up its payload size, or at least one byte.
  */
 export class LateFrames {
-  private bytes = 0
-  private untilMs = 0
+  private allowanceBytes = 0
+  private expiresAtMs = 0
 
   expect(byteCount: number, nowMs: number): void {
-    if (nowMs > this.untilMs) this.bytes = 0
-    this.bytes += byteCount
-    this.untilMs = nowMs + LATE_MS
+    if (nowMs > this.expiresAtMs) this.allowanceBytes = 0
+    this.allowanceBytes += byteCount
+    this.expiresAtMs = nowMs + LATE_FRAME_TTL_MS
   }
 
   /** Charges a frame to the allowance. Returns false if it cannot have been in flight. */
-  explains(payloadBytes: number, nowMs: number): boolean {
-    if (this.bytes <= 0 || nowMs > this.untilMs) return false
-    this.bytes = Math.max(0, this.bytes - Math.max(1, payloadBytes))
+  tryConsume(payloadBytes: number, nowMs: number): boolean {
+    if (this.allowanceBytes <= 0 || nowMs > this.expiresAtMs) return false
+    this.allowanceBytes = Math.max(0, this.allowanceBytes - Math.max(1, payloadBytes))
     return true
   }
 }
 
-const NONE: Record<FloodKind, number> = {
+const ZERO_COUNTS: Record<FloodKind, number> = {
   ping: 0,
   refusal: 0,
   cancellation: 0,

@@ -63,12 +63,12 @@ export class ReceiveWindow {
   private sizeBytes = INITIAL_WINDOW_BYTES
   private left = INITIAL_WINDOW_BYTES
   private held = 0
-  private owed = 0
+  private uncredited = 0
   /** Total consumed bytes that have been returned to the peer as credit. */
   private creditedBytes = 0
   /** Bytes consumed since the window update at `sampleStartMs`. */
-  private timedBytes = 0
-  private timedFromMs: number | undefined
+  private sampleBytes = 0
+  private sampleStartMs: number | undefined
 
   constructor(host: WindowHost) {
     this.host = host
@@ -105,13 +105,13 @@ export class ReceiveWindow {
   consume(byteCount: number): number {
     assert(byteCount <= this.held, 'only delivered bytes are consumed')
     this.held -= byteCount
-    this.owed += byteCount
-    if (this.owed * 2 < this.sizeBytes) return 0
-    const growth = this.growthAfter(this.owed)
-    const credit = this.owed + growth
+    this.uncredited += byteCount
+    if (this.uncredited * 2 < this.sizeBytes) return 0
+    const growth = this.computeGrowth(this.uncredited)
+    const credit = this.uncredited + growth
     this.sizeBytes += growth
     this.left += credit
-    this.owed = 0
+    this.uncredited = 0
     return credit
   }
 
@@ -119,15 +119,15 @@ export class ReceiveWindow {
    * Returns the change in window size. Measures over a whole window, so that a bursty reader's
    * pauses are always included.
    */
-  private growthAfter(consumedBytes: number): number {
-    const { host, sizeBytes, timedFromMs } = this
+  private computeGrowth(consumedBytes: number): number {
+    const { host, sizeBytes, sampleStartMs } = this
     this.creditedBytes += consumedBytes
-    this.timedBytes += consumedBytes
-    if (timedFromMs !== undefined && this.timedBytes < sizeBytes) return 0
+    this.sampleBytes += consumedBytes
+    if (sampleStartMs !== undefined && this.sampleBytes < sizeBytes) return 0
     const nowMs = host.clockMs()
-    const bytesPerMs = this.timedBytes / Math.max(1, nowMs - (timedFromMs ?? -Infinity))
-    this.timedBytes = 0
-    this.timedFromMs = nowMs
+    const bytesPerMs = this.sampleBytes / Math.max(1, nowMs - (sampleStartMs ?? -Infinity))
+    this.sampleBytes = 0
+    this.sampleStartMs = nowMs
     const isLong = this.creditedBytes >= LONG_STREAM_BYTES
     const rttMs = Math.max(host.rttMs, isLong ? LONG_STREAM_RTT_MS_MIN : 0)
     const bytesMin = INITIAL_WINDOW_BYTES

@@ -1,12 +1,16 @@
 import { expect, test } from 'vitest'
-import { WATCHFUL_KEEP_ALIVE } from './config.ts'
+import { FAST_KEEP_ALIVE } from './config.ts'
 import { KeepAlive } from './keep-alive.ts'
-import type { Pulse } from './keep-alive.ts'
-import { FADE_MS, SIGNS_PER_SECOND, Strain } from './strain.ts'
+import type { KeepAliveAction } from './keep-alive.ts'
+import { DECAY_MS, SIGNALS_PER_SECOND, OverloadDetector } from './overload-detector.ts'
 
 /** Ticks each second up to `untilMs`, and returns all results except `quiet`. */
-function run(keepAlive: KeepAlive, fromMs: number, untilMs: number): Record<number, Pulse> {
-  const pulses: Record<number, Pulse> = {}
+function run(
+  keepAlive: KeepAlive,
+  fromMs: number,
+  untilMs: number,
+): Record<number, KeepAliveAction> {
+  const pulses: Record<number, KeepAliveAction> = {}
   for (let nowMs = fromMs; nowMs <= untilMs; nowMs += 1_000) {
     const pulse = keepAlive.tick(nowMs)
     if (pulse !== 'quiet') pulses[nowMs] = pulse
@@ -23,14 +27,14 @@ test('KeepAlive: pings a silent peer after the interval and declares it dead aft
 test('KeepAlive: any received byte counts as a reply to a ping', () => {
   const keepAlive = new KeepAlive(30_000, 10_000, 0)
   run(keepAlive, 1_000, 39_000)
-  keepAlive.heard(39_500)
+  keepAlive.onReceived(39_500)
   expect(run(keepAlive, 40_000, 79_000)).toEqual({ 70_000: 'ping' })
 })
 
 test('KeepAlive: sends no ping while bytes arrive', () => {
   const keepAlive = new KeepAlive(30_000, 10_000, 0)
   for (let nowMs = 1_000; nowMs < 200_000; nowMs += 1_000) {
-    if (nowMs % 29_000 === 0) keepAlive.heard(nowMs)
+    if (nowMs % 29_000 === 0) keepAlive.onReceived(nowMs)
     expect(keepAlive.tick(nowMs)).toBe('quiet')
   }
 })
@@ -39,11 +43,11 @@ test('KeepAlive: time during which this process was suspended does not count', (
   const keepAlive = new KeepAlive(30_000, 10_000, 0)
   run(keepAlive, 1_000, 31_000)
   expect(keepAlive.tick(600_000)).toBe('quiet')
-  keepAlive.heard(600_001)
+  keepAlive.onReceived(600_001)
   expect(keepAlive.tick(601_000)).toBe('quiet')
 })
 
-test.each(Object.entries(WATCHFUL_KEEP_ALIVE))(
+test.each(Object.entries(FAST_KEEP_ALIVE))(
   'KeepAlive: the %s detects a silent peer within 10 s',
   (_, { keepAliveIntervalMs, keepAliveTimeoutMs }) => {
     // The last byte arrives just after a tick, which is the worst case.
@@ -54,7 +58,7 @@ test.each(Object.entries(WATCHFUL_KEEP_ALIVE))(
 
 /** Returns when the first of `count` sessions times out after all their peers go silent at once. */
 function firstEndMs(count: number): number {
-  const strain = new Strain()
+  const strain = new OverloadDetector()
   const all = Array.from({ length: count }, () => new KeepAlive(5_000, 3_000, 0, strain))
   for (let nowMs = 1_000; ; nowMs += 1_000) {
     if (all.map((keepAlive) => keepAlive.tick(nowMs)).includes('dead')) return nowMs
@@ -62,16 +66,16 @@ function firstEndMs(count: number): number {
 }
 
 test('KeepAlive: the timeout grows by 20 s when many sessions are silent at once', () => {
-  expect([SIGNS_PER_SECOND - 1, SIGNS_PER_SECOND].map(firstEndMs)).toEqual([8_000, 28_000])
+  expect([SIGNALS_PER_SECOND - 1, SIGNALS_PER_SECOND].map(firstEndMs)).toEqual([8_000, 28_000])
 })
 
 test('KeepAlive: pings a third as often during overload, and normally once the overload has decayed', () => {
-  const strain = new Strain()
+  const strain = new OverloadDetector()
   const keepAlive = new KeepAlive(5_000, 3_000, 0, strain)
-  strain.note(15_000)
+  strain.markOverloaded(15_000)
   expect(run(keepAlive, 1_000, 15_000)).toEqual({ 15_000: 'ping' })
-  const fadedMs = 15_000 + FADE_MS
-  keepAlive.heard(fadedMs)
+  const fadedMs = 15_000 + DECAY_MS
+  keepAlive.onReceived(fadedMs)
   expect(run(keepAlive, fadedMs, fadedMs + 10_000)).toEqual({
     [fadedMs + 5_000]: 'ping',
     [fadedMs + 8_000]: 'dead',
@@ -79,16 +83,18 @@ test('KeepAlive: pings a third as often during overload, and normally once the o
 })
 
 test('OverloadDetector: counts signals per second, and the level decays linearly', () => {
-  const strain = new Strain()
-  for (let i = 1; i < SIGNS_PER_SECOND; i++) strain.sign(0)
-  for (let i = 1; i < SIGNS_PER_SECOND; i++) strain.sign(1_000)
+  const strain = new OverloadDetector()
+  for (let i = 1; i < SIGNALS_PER_SECOND; i++) strain.recordSignal(0)
+  for (let i = 1; i < SIGNALS_PER_SECOND; i++) strain.recordSignal(1_000)
   expect(strain.level(1_000)).toBe(0)
-  strain.sign(1_000)
-  expect([0, 0.5, 1, 2].map((part) => strain.level(1_000 + part * FADE_MS))).toEqual([1, 0.5, 0, 0])
+  strain.recordSignal(1_000)
+  expect([0, 0.5, 1, 2].map((part) => strain.level(1_000 + part * DECAY_MS))).toEqual([
+    1, 0.5, 0, 0,
+  ])
 })
 
 test('KeepAlive: late ticks on many sessions signal overload', () => {
-  const strain = new Strain()
-  for (let i = 0; i < SIGNS_PER_SECOND; i++) new KeepAlive(5_000, 3_000, 0, strain).tick(1_500)
+  const strain = new OverloadDetector()
+  for (let i = 0; i < SIGNALS_PER_SECOND; i++) new KeepAlive(5_000, 3_000, 0, strain).tick(1_500)
   expect(strain.level(1_500)).toBe(1)
 })

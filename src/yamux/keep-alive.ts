@@ -1,7 +1,7 @@
-import type { Strain } from './strain.ts'
+import type { OverloadDetector } from './overload-detector.ts'
 
 /** What to do after a tick: nothing, send a ping, or treat the peer as unresponsive. */
-export type Pulse = 'quiet' | 'ping' | 'dead'
+export type KeepAliveAction = 'quiet' | 'ping' | 'dead'
 
 /** Ticks come once a second. A much longer gap means that this process was suspended. */
 const TICK_MS_MAX = 2_000
@@ -9,7 +9,7 @@ const TICK_MS_MAX = 2_000
 /**
  * While receiving data, send something at least this often, plus a tick. Below any peer's timeout.
  */
-const RECEIPT_MS = 2_000
+const RECEIVER_PING_MS = 2_000
 
 /** A gap this long between ticks means that this process's event loop is lagging. */
 const LATE_TICK_MS = 1_300
@@ -17,8 +17,8 @@ const LATE_TICK_MS = 1_300
 /**
  * At full overload, the interval is multiplied by this factor and the timeout grows by this time.
  */
-const STRAINED_INTERVALS = 3
-const STRAINED_EXTRA_MS = 20_000
+const OVERLOAD_INTERVAL_FACTOR = 3
+const OVERLOAD_EXTRA_TIMEOUT_MS = 20_000
 
 /**
  * Detects a dead peer by its silence. Any received byte counts as a sign of life, because a pong
@@ -35,58 +35,58 @@ const STRAINED_EXTRA_MS = 20_000
 export class KeepAlive {
   private readonly intervalMs: number
   private readonly timeoutMs: number
-  private readonly strain: Strain | undefined
+  private readonly overload: OverloadDetector | undefined
   /** When the last byte arrived from the peer. Initially the session's start time. */
-  heardMs: number
-  private tickedMs: number
-  private spokeMs: number
+  lastReceivedMs: number
+  private lastTickMs: number
+  private lastSentMs: number
   private hasNewPayload = false
-  private isWaiting = false
+  private isAwaitingPong = false
   private isDead = false
   /** Time since the ping, excluding time during which this process was suspended. */
   private waitedMs = 0
 
-  constructor(intervalMs: number, timeoutMs: number, nowMs: number, strain?: Strain) {
-    this.strain = strain
+  constructor(intervalMs: number, timeoutMs: number, nowMs: number, overload?: OverloadDetector) {
+    this.overload = overload
     this.intervalMs = intervalMs
     this.timeoutMs = timeoutMs
-    this.heardMs = nowMs
-    this.tickedMs = nowMs
-    this.spokeMs = nowMs
+    this.lastReceivedMs = nowMs
+    this.lastTickMs = nowMs
+    this.lastSentMs = nowMs
   }
 
-  heard(nowMs: number): void {
-    this.heardMs = nowMs
-    this.isWaiting = false
+  onReceived(nowMs: number): void {
+    this.lastReceivedMs = nowMs
+    this.isAwaitingPong = false
     this.isDead = false
   }
 
-  heardPayload(): void {
+  onPayloadReceived(): void {
     this.hasNewPayload = true
   }
 
   /** Records that this side sent something at `atMs`. */
-  spoke(atMs: number): void {
-    this.spokeMs = Math.max(this.spokeMs, atMs)
+  onSent(atMs: number): void {
+    this.lastSentMs = Math.max(this.lastSentMs, atMs)
   }
 
-  tick(nowMs: number): Pulse {
-    const owesReceipt = this.hasNewPayload && nowMs - this.spokeMs >= RECEIPT_MS
+  tick(nowMs: number): KeepAliveAction {
+    const isReceiverPingDue = this.hasNewPayload && nowMs - this.lastSentMs >= RECEIVER_PING_MS
     this.hasNewPayload = false
-    const elapsedMs = Math.min(nowMs - this.tickedMs, TICK_MS_MAX)
-    this.tickedMs = nowMs
+    const elapsedMs = Math.min(nowMs - this.lastTickMs, TICK_MS_MAX)
+    this.lastTickMs = nowMs
     // A dead session may linger for minutes, and must not signal overload all that time.
     if (this.isDead) return 'dead'
-    if (this.isWaiting || elapsedMs >= LATE_TICK_MS) this.strain?.sign(nowMs)
-    const strain = this.strain?.level(nowMs) ?? 0
-    if (this.isWaiting) {
+    if (this.isAwaitingPong || elapsedMs >= LATE_TICK_MS) this.overload?.recordSignal(nowMs)
+    const overloadLevel = this.overload?.level(nowMs) ?? 0
+    if (this.isAwaitingPong) {
       this.waitedMs += elapsedMs
-      this.isDead = this.waitedMs >= this.timeoutMs + strain * STRAINED_EXTRA_MS
+      this.isDead = this.waitedMs >= this.timeoutMs + overloadLevel * OVERLOAD_EXTRA_TIMEOUT_MS
       return this.isDead ? 'dead' : 'quiet'
     }
-    const intervalMs = this.intervalMs * (1 + strain * (STRAINED_INTERVALS - 1))
-    if (nowMs - this.heardMs < intervalMs) return owesReceipt ? 'ping' : 'quiet'
-    this.isWaiting = true
+    const intervalMs = this.intervalMs * (1 + overloadLevel * (OVERLOAD_INTERVAL_FACTOR - 1))
+    if (nowMs - this.lastReceivedMs < intervalMs) return isReceiverPingDue ? 'ping' : 'quiet'
+    this.isAwaitingPong = true
     this.waitedMs = 0
     return 'ping'
   }

@@ -8,7 +8,7 @@ function neededAfter(firstMs, secondMs) {
   const delays = new LinkDelays()
   const answer = (sentBytes, sentMs, rttMs) => {
     const note = { sentBytes, after: delays.latest }
-    delays.measured({ note, rttMs, delayMs: rttMs }, sentBytes === 0, sentMs + rttMs)
+    delays.addSample({ note, rttMs, delayMs: rttMs }, sentBytes === 0, sentMs + rttMs)
   }
   answer(0, 0, firstMs)
   answer(0, 10_000, secondMs)
@@ -20,16 +20,19 @@ test('LinkDelays: while probes agree, the link needs only its bandwidth-delay pr
   expect(neededAfter(495, 500)).toBe(100 * 500)
 })
 
-test.each([30, 900])('LinkDelays: a 500 ms probe after a %i ms probe indicates a shared link', (ms) => {
-  expect(neededAfter(ms, 500)).toBeGreaterThan(2 * 100 * 500)
-})
+test.each([30, 900])(
+  'LinkDelays: a 500 ms probe after a %i ms probe indicates a shared link',
+  (ms) => {
+    expect(neededAfter(ms, 500)).toBeGreaterThan(2 * 100 * 500)
+  },
+)
 
 test('LinkDelays: per-packet delay steps on a slow link do not count as jitter', () => {
   const delays = new LinkDelays()
   const answer = (sentBytes, sentMs, arrivedMs, isProbe = false) => {
     const note = { sentBytes, after: delays.latest }
     const delayMs = arrivedMs - sentMs
-    delays.measured({ note, rttMs: delayMs + 300, delayMs }, isProbe, arrivedMs + 300)
+    delays.addSample({ note, rttMs: delayMs + 300, delayMs }, isProbe, arrivedMs + 300)
   }
   // At 4 bytes per millisecond, a marker arrives once its whole 1,448-byte packet has.
   const arrivalOf = (sentBytes) => 300 + Math.ceil(sentBytes / 1_448) * 362

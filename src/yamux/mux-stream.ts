@@ -1,6 +1,6 @@
 import { assert } from '../std/assert.ts'
-import type { Holder } from '../std/held-budget.ts'
-import { SmallPieces } from '../std/small-pieces.ts'
+import type { BufferHolder } from '../std/receive-budget.ts'
+import { ChunkCoalescer } from '../std/chunk-coalescer.ts'
 import type { SessionConfig } from './config.ts'
 import { YamuxError } from './errors.ts'
 import { ReceiveWindow } from './flow-control.ts'
@@ -31,9 +31,9 @@ export interface StreamWriter extends FrameWriter {
 export interface StreamHost extends WindowHost {
   readonly config: SessionConfig
   readonly writer: StreamWriter
-  readonly gate: AckBacklog
-  readonly line: SendScheduler
-  readonly late: LateFrames
+  readonly ackBacklog: AckBacklog
+  readonly scheduler: SendScheduler
+  readonly lateFrames: LateFrames
   /** The timestamp passed in the most recent call from the host, in milliseconds. */
   readonly nowMs: number
   /** Adjusts the unconsumed byte count. An increase may evict any stream, including the caller. */
@@ -41,7 +41,7 @@ export interface StreamHost extends WindowHost {
   /** Reports that a stream is finished and is only waiting for its peer. */
   finished(): void
   /** Removes a stream that was closed or reset. */
-  forget(streamId: number, wasFinished: boolean): void
+  remove(streamId: number, wasFinished: boolean): void
 }
 
 /**
@@ -59,10 +59,10 @@ const LATE_CONTROL_FRAMES = 4
  * The session's implementation of a stream. Both local calls and the peer's frames drive the state
  * table in stream-state.ts. StreamSender handles outgoing bytes.
  */
-export class MuxStream implements Stream, Opener, SenderStream, Holder {
+export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
   readonly id: number
   client = ''
-  movedMs = 0
+  lastProgressMs = 0
   private readonly host: StreamHost
   private readonly sender: StreamSender
   private readonly receiveWindow: ReceiveWindow
@@ -70,7 +70,7 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
   private state: StreamState
   private received = 0
   /** Coalesces tiny frames. Created when the consumer falls behind. */
-  private pieces: SmallPieces | undefined
+  private coalescer: ChunkCoalescer | undefined
   private hasSlot = false
   private hasConfirmed = false
   /** Set by `finish`: FIN follows the written bytes, and received bytes are dropped. */
@@ -85,7 +85,7 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
     this.host = host
     this.id = id
     this.state = state
-    this.sender = new StreamSender(this, host.line)
+    this.sender = new StreamSender(this, host.scheduler)
     this.receiveWindow = new ReceiveWindow(host)
   }
 
@@ -148,22 +148,22 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
     if (this.isClosed) return
     this.isFinishing = true
     this.handler = undefined
-    this.renewHalfClose()
+    this.renewHalfCloseTimeout()
     this.sender.end()
-    this.finishNow()
+    this.completeFinish()
   }
 
   reset(text?: string, resetCode?: number): void {
     if (this.isClosed) return
     const hasCode = resetCode !== undefined && this.peerReadsResetCodes
     this.sendRst(hasCode ? RESET_CODE_BASE + resetCode : ResetReason.none, text)
-    this.leave('aborted')
+    this.close('aborted')
   }
 
   decline(text?: string, kind: 'declined' | 'forbidden' = 'declined'): void {
     if (this.isClosed) return
     this.sendRst(ResetReason[kind], text)
-    this.leave('aborted')
+    this.close('aborted')
   }
 
   confirm(): void {
@@ -174,22 +174,22 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
     if (this.isClosed) return
     const credit = this.receiveWindow.consume(byteCount)
     this.host.hold(-byteCount)
-    this.renewHalfClose()
+    this.renewHalfCloseTimeout()
     if (credit > 0 && this.state !== 'peerEnded') {
       this.host.writer.control(TypeAndFlags.windowUpdate, this.id, credit)
     }
-    if (byteCount > 0 && this.heldBytes > 0) this.movedMs = this.host.nowMs
-    if (this.receiveWindow.heldBytes === this.pieces?.gatheredBytes) this.passGathered()
+    if (byteCount > 0 && this.heldBytes > 0) this.lastProgressMs = this.host.nowMs
+    if (this.receiveWindow.heldBytes === this.coalescer?.pendingBytes) this.flushCoalesced()
   }
 
   // Frames from the peer.
 
   /** Called for every frame from the peer, since any frame counts as an ACK. */
-  answered(): void {
+  onPeerFrame(): void {
     if (this.state !== 'opening' && this.state !== 'openingEnded') return
-    this.advance('answered')
+    this.transition('answered')
     this.deadlineMs = Infinity
-    this.renewHalfClose()
+    this.renewHalfCloseTimeout()
     this.releaseSlot()
     this.handler?.opened?.()
   }
@@ -206,17 +206,17 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
   deliver(bytes: Uint8Array): void {
     if (this.isClosed || this.peerEnded || this.isFinishing) return
     const isBehind = this.receiveWindow.heldBytes > 0
-    if (!isBehind) this.movedMs = this.host.nowMs
+    if (!isBehind) this.lastProgressMs = this.host.nowMs
     this.receiveWindow.deliver(bytes.length)
     this.received += bytes.length
-    this.renewHalfClose()
+    this.renewHalfCloseTimeout()
     this.host.hold(bytes.length)
     if (this.isClosed) return
-    if (isBehind) this.pieces ??= new SmallPieces(TINY_BYTES, TINY_FRAMES_MAX)
-    const { pieces } = this
-    const piece = pieces === undefined ? bytes : pieces.add(bytes, isBehind)
-    if (piece !== undefined || pieces?.isFull === true) this.passGathered()
-    if (piece !== undefined && !this.isClosed) this.handler?.data(piece)
+    if (isBehind) this.coalescer ??= new ChunkCoalescer(TINY_BYTES, TINY_FRAMES_MAX)
+    const { coalescer } = this
+    const chunk = coalescer === undefined ? bytes : coalescer.add(bytes, isBehind)
+    if (chunk !== undefined || coalescer?.isFull === true) this.flushCoalesced()
+    if (chunk !== undefined && !this.isClosed) this.handler?.data(chunk)
   }
 
   /** Handles a zero-credit window update (a confirmation). Returns false if it is a duplicate. */
@@ -227,39 +227,39 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
     return true
   }
 
-  granted(byteCount: number): void {
-    this.sender.granted(byteCount)
+  onCredit(byteCount: number): void {
+    this.sender.onCredit(byteCount)
     // New credit shows that the peer is still delivering the bytes it received.
-    if (this.isFinishing && !this.isClosed) this.renewHalfClose()
+    if (this.isFinishing && !this.isClosed) this.renewHalfCloseTimeout()
   }
 
   /** Handles the peer's FIN. Returns false if it is a duplicate. */
   peerFin(): boolean {
-    this.passGathered()
+    this.flushCoalesced()
     if (this.isClosed) return true
     const next = TRANSITIONS[this.state].peerFin
     if (next === 'violation') return false
-    if (next === 'closed') this.leave('peerFin')
-    else this.advance('peerFin')
+    if (next === 'closed') this.close('peerFin')
+    else this.transition('peerFin')
     this.handler?.end()
     if (this.host.config.peerHalfCloses !== false || this.isClosed) return true
     // The peer cannot half-close, so nothing will read what this side writes from now on.
     const { handler } = this
     this.finish()
-    this.countAsFinished()
+    this.markFinished()
     handler?.reset(new YamuxError('ended'))
     return true
   }
 
   /** Handles the peer's RST. `hasAck` means that the frame also carried an ACK. */
-  peerRst(hasAnswered: boolean, reason: number, text?: string): void {
-    this.passGathered()
+  peerRst(hasAck: boolean, reason: number, text?: string): void {
+    this.flushCoalesced()
     if (this.isClosed) return
-    const isTaken = hasAnswered || !this.hasSlot
-    const code = isTaken ? this.meaningOf(reason) : 'refused'
+    const wasAccepted = hasAck || !this.hasSlot
+    const code = wasAccepted ? this.toErrorCode(reason) : 'refused'
     const hasCode = code === 'reset' && reason >= RESET_CODE_BASE && reason < 2 * RESET_CODE_BASE
     const resetCode = hasCode ? reason - RESET_CODE_BASE : undefined
-    this.leave('peerRst')
+    this.close('peerRst')
     this.handler?.reset(new YamuxError(code, text, { resetCode }))
   }
 
@@ -269,7 +269,7 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
   acknowledge(): void {
     if (this.state !== 'offered') return
     assert(this.handler !== undefined, 'an accepted stream has a handler')
-    this.advance('ackSent')
+    this.transition('ackSent')
     this.host.writer.control(TypeAndFlags.ack, this.id, 0)
   }
 
@@ -278,7 +278,7 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
     if (this.isClosed) return
     this.sendRst(ResetReason.none, error.message)
     this.host.writer.gaveUp?.(error)
-    this.lose(error)
+    this.abortLocally(error)
   }
 
   evict(limit: 'own' | 'budget'): void {
@@ -288,9 +288,9 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
   }
 
   /** Aborts the stream locally, without sending a frame to the peer. */
-  lose(error: YamuxError): void {
+  abortLocally(error: YamuxError): void {
     if (this.isClosed) return
-    this.leave('aborted')
+    this.close('aborted')
     this.handler?.reset(error)
   }
 
@@ -299,7 +299,7 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
   }
 
   tick(nowMs: number, hasDeadline: boolean): void {
-    this.passGathered()
+    this.flushCoalesced()
     if (!hasDeadline || nowMs < this.deadlineMs) return
     const isEnding = this.state === 'localEnded' || this.isFinishing
     this.fail(new YamuxError(isEnding ? 'half-close-timeout' : 'open-timeout'))
@@ -322,11 +322,11 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
   sendData(payload: Uint8Array): void {
     let flags = 0
     if (this.state === 'idle') {
-      this.advance('synSent')
+      this.transition('synSent')
       flags = Flag.syn
     }
     this.host.writer.data(flags, this.id, payload)
-    if (this.isFinishing) this.renewHalfClose()
+    if (this.isFinishing) this.renewHalfCloseTimeout()
   }
 
   /** Sends FIN in its own frame, because Go peers process a data frame's FIN before its payload. */
@@ -334,11 +334,11 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
     if (this.state === 'idle') this.sendSyn()
     this.host.writer.control(TypeAndFlags.fin, this.id, 0)
     if (TRANSITIONS[this.state].finSent === 'closed') {
-      this.leave('finSent')
+      this.close('finSent')
     } else {
-      this.advance('finSent')
-      this.renewHalfClose()
-      this.finishNow()
+      this.transition('finSent')
+      this.renewHalfCloseTimeout()
+      this.completeFinish()
     }
   }
 
@@ -356,15 +356,15 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
     return !this.isClosed && !this.isFinishing
   }
 
-  private passGathered(): void {
-    const { pieces } = this
-    if (pieces === undefined || pieces.gatheredBytes === 0 || this.isClosed) return
-    const bytes = pieces.flush()
+  private flushCoalesced(): void {
+    const { coalescer } = this
+    if (coalescer === undefined || coalescer.pendingBytes === 0 || this.isClosed) return
+    const bytes = coalescer.flush()
     this.handler?.data(bytes)
   }
 
   private sendSyn(): void {
-    this.advance('synSent')
+    this.transition('synSent')
     this.host.writer.control(TypeAndFlags.syn, this.id, 0)
   }
 
@@ -375,7 +375,7 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
     else writer.data(Flag.rst, this.id, encodeReset(reason, text))
   }
 
-  private meaningOf(reason: number): 'declined' | 'forbidden' | 'ended' | 'reset' {
+  private toErrorCode(reason: number): 'declined' | 'forbidden' | 'ended' | 'reset' {
     if (reason === ResetReason.declined && this.received === 0) return 'declined'
     if (reason === ResetReason.forbidden && this.received === 0) return 'forbidden'
     return reason === ResetReason.ended && this.peerEnded ? 'ended' : 'reset'
@@ -385,46 +385,46 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
    * Completes `finish` after FIN. Sends `ended` if the peer supports it, and otherwise gives the
    * peer time to deliver what it has received.
    */
-  private finishNow(): void {
+  private completeFinish(): void {
     const hasSentFin = this.state === 'localEnded' || this.state === 'openingEnded'
     if (!this.isFinishing || !hasSentFin) return
-    if (this.host.config.peerReadsEnded !== true) return this.countAsFinished()
+    if (this.host.config.peerReadsEnded !== true) return this.markFinished()
     this.sendRst(ResetReason.ended)
-    this.leave('aborted')
+    this.close('aborted')
   }
 
-  private countAsFinished(): void {
+  private markFinished(): void {
     if (this.isFinished || this.isClosed) return
     this.isFinished = true
     this.host.finished()
-    this.renewHalfClose()
+    this.renewHalfCloseTimeout()
   }
 
   private claimSlot(): boolean {
     if (this.deadlineMs === Infinity) {
       this.deadlineMs = this.host.nowMs + this.host.config.openTimeoutMs
     }
-    this.hasSlot ||= this.host.gate.claim(this)
+    this.hasSlot ||= this.host.ackBacklog.claim(this)
     return this.hasSlot
   }
 
   private releaseSlot(): void {
     if (!this.hasSlot) return
     this.hasSlot = false
-    this.host.gate.release()
+    this.host.ackBacklog.release()
   }
 
   /**
    * Restarts a half-closed stream's idle timeout on any activity, since a response may take hours.
    */
-  private renewHalfClose(): void {
+  private renewHalfCloseTimeout(): void {
     if (this.state !== 'localEnded' && !this.isFinishing) return
     const { finishTimeoutMs, halfCloseTimeoutMs } = this.host.config
-    const silenceMs = this.isFinishing ? finishTimeoutMs : halfCloseTimeoutMs
-    this.deadlineMs = this.host.nowMs + silenceMs
+    const timeoutMs = this.isFinishing ? finishTimeoutMs : halfCloseTimeoutMs
+    this.deadlineMs = this.host.nowMs + timeoutMs
   }
 
-  private advance(event: StreamEvent): void {
+  private transition(event: StreamEvent): void {
     const next = TRANSITIONS[this.state][event]
     assert(next !== 'never' && next !== 'violation', `no ${event} while ${this.state}`)
     this.state = next
@@ -433,15 +433,15 @@ export class MuxStream implements Stream, Opener, SenderStream, Holder {
   /**
    * Closes the stream. The backlog slot is released last, because releasing it opens other streams.
    */
-  private leave(event: StreamEvent): void {
+  private close(event: StreamEvent): void {
     const lateBytes = event === 'aborted' && !this.peerEnded ? this.receiveWindow.leftBytes : 0
-    this.host.late.expect(lateBytes + LATE_CONTROL_FRAMES, this.host.nowMs)
-    this.advance(event)
+    this.host.lateFrames.expect(lateBytes + LATE_CONTROL_FRAMES, this.host.nowMs)
+    this.transition(event)
     this.sender.abandon()
     this.host.hold(-this.receiveWindow.heldBytes)
     if (this.receiveWindow.grownBytes > 0) this.host.growWindow(-this.receiveWindow.grownBytes)
-    this.host.forget(this.id, this.isFinished)
-    this.host.gate.leave(this)
+    this.host.remove(this.id, this.isFinished)
+    this.host.ackBacklog.remove(this)
     this.releaseSlot()
   }
 }

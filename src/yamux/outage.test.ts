@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import { Recorder, windowful, World } from '../../test/support/yamux-world.ts'
-import { WATCHFUL_KEEP_ALIVE } from './config.ts'
+import { FAST_KEEP_ALIVE } from './config.ts'
 import { YamuxError } from './errors.ts'
-import { SIGNS_PER_SECOND, Strain } from './strain.ts'
+import { SIGNALS_PER_SECOND, OverloadDetector } from './overload-detector.ts'
 
 const NOTICED_MS = 8_000
 const KEPT_MS = 120_000
@@ -12,7 +12,7 @@ class Outage extends World {
   readonly told: string[] = []
 
   constructor(config = {}) {
-    super({ ...WATCHFUL_KEEP_ALIVE.server, outageTimeoutMs: KEPT_MS, ...config })
+    super({ ...FAST_KEEP_ALIVE.server, outageTimeoutMs: KEPT_MS, ...config })
   }
 
   silent = (): void => void this.told.push('silent')
@@ -107,7 +107,7 @@ test('streams are notified of an outage and may reset, and unsent streams are re
     leaving.reset()
   }
   leaving.attach(Object.assign(new Recorder(), { silent }))
-  world.session.fallSilent(new YamuxError('closed'), 0)
+  world.session.markSilent(new YamuxError('closed'), 0)
   expect([told, unsent]).toEqual([['session-lost'], ['refused']])
   expect([world.told, world.ends, world.session.isSilent]).toEqual([[], ['closed'], false])
 })
@@ -136,8 +136,8 @@ test.each([
 })
 
 test("silent sessions do not signal overload, which would slow down other sessions' keep-alive", () => {
-  const strain = new Strain()
-  const worlds = Array.from({ length: SIGNS_PER_SECOND }, () => new Outage({ strain }))
+  const strain = new OverloadDetector()
+  const worlds = Array.from({ length: SIGNALS_PER_SECOND }, () => new Outage({ strain }))
   for (const world of worlds) world.openAcked()
   for (let second = 0; second < 90; second++) for (const world of worlds) world.pass(1_000)
   expect(worlds.every(({ session }) => session.isSilent && !session.isClosed)).toBe(true)

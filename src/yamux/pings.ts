@@ -5,7 +5,7 @@ import type { FrameWriter } from './frame.ts'
  * This bit in a ping's value requests the peer's clock, which is returned in the pong's stream ID.
  * Other implementations number their pings from 0, and echo the value with stream ID 0.
  */
-const ASKS_CLOCK = 0x80_00_00_00
+const CLOCK_REQUEST_BIT = 0x80_00_00_00
 
 /**
  * Beyond this many, pings reuse the last value, so a peer that never answers cannot exhaust memory.
@@ -35,14 +35,14 @@ export class Pings<Note> {
   /**
    * Whether the last pong included a clock. Peers that send one also limit their bytes in flight.
    */
-  peerTellsClock = false
+  peerReportsClock = false
   /** When the last ping was sent. Initially the session's start time. */
   sentMs: number
   private readonly writer: FrameWriter
   private readonly startMs: number
   private readonly unanswered: { value: number; sentMs: number; note: Note }[] = []
-  private value = ASKS_CLOCK
-  private answeredMs = -Infinity
+  private value = CLOCK_REQUEST_BIT
+  private lastPongMs = -Infinity
 
   constructor(writer: FrameWriter, nowMs: number) {
     this.writer = writer
@@ -60,44 +60,45 @@ export class Pings<Note> {
 
   /** When the current wait for a pong began, or Infinity if no ping is outstanding. */
   get awaitedSinceMs(): number {
-    return Math.max(this.unanswered[0]?.sentMs ?? Infinity, this.answeredMs)
+    return Math.max(this.unanswered[0]?.sentMs ?? Infinity, this.lastPongMs)
   }
 
   send(note: Note, nowMs: number): void {
     this.sentMs = nowMs
     if (!this.isFull) {
-      this.value = ((this.value + 1) | ASKS_CLOCK) >>> 0
+      this.value = ((this.value + 1) | CLOCK_REQUEST_BIT) >>> 0
       this.unanswered.push({ value: this.value, sentMs: nowMs, note })
     }
     this.writer.control(TypeAndFlags.ping, 0, this.value)
   }
 
   /** Answers a ping from the peer. */
-  answer(value: number, nowMs: number): void {
-    const clock = value < ASKS_CLOCK ? 0 : 1 + (Math.floor(nowMs - this.startMs) % UINT32_MAX)
+  sendPong(value: number, nowMs: number): void {
+    const clock =
+      value < CLOCK_REQUEST_BIT ? 0 : 1 + (Math.floor(nowMs - this.startMs) % UINT32_MAX)
     this.writer.control(TypeAndFlags.pong, clock, value)
   }
 
   /** Resets the minimum RTT after a ping on an idle link. Any lower RTT was from another route. */
-  wasIdle(): void {
+  resetMinRtt(): void {
     this.minRttMs = this.rttMs ?? Infinity
   }
 
   /**
    * Handles a pong. It also settles all earlier pings, because Go peers may answer out of order.
    */
-  answered(value: number, peerClockMs: number, nowMs: number): RoundTrip<Note> | undefined {
+  onPong(value: number, peerClockMs: number, nowMs: number): RoundTrip<Note> | undefined {
     const index = this.unanswered.findIndex((ping) => ping.value === value)
     const ping = this.unanswered.splice(0, index + 1).at(-1)
     if (ping === undefined) return undefined
     const rttMs = Math.max(0, nowMs - ping.sentMs)
-    const before = this.smoothedRttMs ?? rttMs
+    const previousRttMs = this.smoothedRttMs ?? rttMs
     this.minRttMs = Math.min(this.minRttMs, rttMs)
-    this.smoothedRttMs = before + (rttMs - before) / 8
+    this.smoothedRttMs = previousRttMs + (rttMs - previousRttMs) / 8
     this.rttMs = rttMs
-    this.answeredMs = nowMs
-    this.peerTellsClock = peerClockMs !== 0
-    const delayMs = this.peerTellsClock ? peerClockMs - ping.sentMs : rttMs
+    this.lastPongMs = nowMs
+    this.peerReportsClock = peerClockMs !== 0
+    const delayMs = this.peerReportsClock ? peerClockMs - ping.sentMs : rttMs
     return { note: ping.note, rttMs, delayMs }
   }
 }

@@ -23,13 +23,13 @@ export class ResetText<Target> {
   push(payload: Uint8Array): void {
     for (const byte of payload) {
       if (this.reason === undefined) this.reason = byte
-      else if (this.text.length < RESET_TEXT_MAX) this.text += shown(byte)
+      else if (this.text.length < RESET_TEXT_MAX) this.text += toPrintable(byte)
     }
   }
 }
 
 /** Replaces control characters with spaces, because the string is logged. */
-function shown(byte: number): string {
+function toPrintable(byte: number): string {
   const isControl = byte < 0x20 || (byte >= 0x7f && byte < 0xa0)
   return isControl ? ' ' : String.fromCharCode(byte)
 }

@@ -21,12 +21,12 @@ export interface Sender {
  */
 export class SendScheduler {
   readonly flight: FlightLimit
-  private readonly line = new Set<Sender>()
+  private readonly queue = new Set<Sender>()
   private readonly stallTimeoutMs: number
   private congested = false
   private isRunning = false
   /** When the congested transport last accepted bytes. */
-  private movedMs = 0
+  private lastProgressMs = 0
 
   constructor(flight: FlightLimit, stallTimeoutMs: number) {
     this.flight = flight
@@ -45,34 +45,34 @@ export class SendScheduler {
 
   /** True if a stream must queue, because the link is full or other streams are waiting. */
   get isBusy(): boolean {
-    return this.isFull || this.line.size > 0
+    return this.isFull || this.queue.size > 0
   }
 
   has(sender: Sender): boolean {
-    return this.line.has(sender)
+    return this.queue.has(sender)
   }
 
   join(sender: Sender): void {
-    this.line.add(sender)
+    this.queue.add(sender)
   }
 
   leave(sender: Sender): void {
-    this.line.delete(sender)
+    this.queue.delete(sender)
   }
 
   /** Sets whether the transport is full. Repeating `true` signals that it accepted some bytes. */
   setCongested(congested: boolean, nowMs: number): void {
     this.congested = congested
-    this.movedMs = nowMs
+    this.lastProgressMs = nowMs
     if (!congested) this.run()
   }
 
   /** Notifies the waiting streams if the stall timeout has elapsed. */
   tick(nowMs: number): void {
     const { congested, flight } = this
-    const sinceMs = congested ? this.movedMs : flight.pings.awaitedSinceMs
+    const sinceMs = congested ? this.lastProgressMs : flight.pings.awaitedSinceMs
     if (!this.isFull || nowMs - sinceMs < this.stallTimeoutMs) return
-    for (const sender of this.line) sender.stalled()
+    for (const sender of this.queue) sender.stalled()
   }
 
   /** Serves the waiting streams until the link is full. */
@@ -80,9 +80,9 @@ export class SendScheduler {
     if (this.isRunning) return
     this.isRunning = true
     // Iterating a Set also visits members that are added during the loop.
-    for (const sender of this.line) {
+    for (const sender of this.queue) {
       if (this.isFull) break
-      this.line.delete(sender)
+      this.queue.delete(sender)
       sender.takeTurn()
     }
     this.isRunning = false

@@ -40,7 +40,7 @@ class User implements StreamHandler {
   held = 0
   sawEnd = false
   error: YamuxError | undefined
-  owesDrain = false
+  needsDrain = false
 
   constructor(side: Side) {
     this.side = side
@@ -71,8 +71,8 @@ class User implements StreamHandler {
 
   drain(): void {
     this.checkOpen()
-    if (!this.owesDrain || this.hasEnded) throw new Error('an unexpected drain')
-    this.owesDrain = false
+    if (!this.needsDrain || this.hasEnded) throw new Error('an unexpected drain')
+    this.needsDrain = false
     if (this.side.chance(0.6)) this.write()
   }
 
@@ -99,9 +99,9 @@ class User implements StreamHandler {
     const start = startOf(this.stream?.id ?? 0, this.side.name) + this.written
     this.written += byteCount
     // Set before the call, which may call back.
-    this.owesDrain = true
+    this.needsDrain = true
     const goesOn = this.stream?.write(TEXT.subarray(start, start + byteCount)) ?? false
-    this.owesDrain = !goesOn
+    this.needsDrain = !goesOn
   }
 
   consume(byteCount: number): void {

@@ -1,7 +1,7 @@
 import { assert } from '../std/assert.ts'
 import type { SessionConfig } from './config.ts'
 import { FrameDecoder } from './decoder.ts'
-import { goAwayCodeOf, YamuxError } from './errors.ts'
+import { toGoAwayCode, YamuxError } from './errors.ts'
 import { FloodGuard } from './flood-guard.ts'
 import type { FloodKind } from './flood-guard.ts'
 import {
@@ -50,7 +50,7 @@ export interface SessionHost extends StreamWriter {
 const NOOP_CREDIT_BYTES = 1_024
 
 /** The ping value reserved for the ping sent at the start of an outage (see pings.ts). */
-const SILENCE_PING = 1
+const OUTAGE_PING = 1
 
 /** After an outage, streams get this long to make progress before their deadlines apply again. */
 const CATCH_UP_MS = 10_000
@@ -86,32 +86,35 @@ export class Session {
   /** The stream that receives the current payload, or undefined if the payload is dropped. */
   private receiver: MuxStream | undefined
   /** An RST whose reason string is still arriving. The stream is reset once it is complete. */
-  private resetting: ResetText<{ stream: MuxStream; hasAnswered: boolean }> | undefined
+  private pendingReset: ResetText<{ stream: MuxStream; hasAnswered: boolean }> | undefined
   private isReceiving = false
-  private isOver = false
+  private hasClosed = false
   private isPeerGone = false
   private isGoingAway = false
   private isRefusing = false
-  private hasHeard = false
+  private hasReceived = false
   private outageTimeoutMs: number
   /** When the current outage began. Undefined unless the session is silent. */
   private silentSinceMs: number | undefined
   private resumedMs = Number.NEGATIVE_INFINITY
   private readonly rttIntervalMs: number
   /** Total bytes sent as of the last tick. */
-  private tickedSentBytes = 0
+  private sentBytesAtLastTick = 0
 
   constructor(config: SessionConfig, host: SessionHost, nowMs: number) {
-    assert(config.windowBytesMax >= INITIAL_WINDOW_BYTES, 'windowBytesMax is at least the initial window size')
+    assert(
+      config.windowBytesMax >= INITIAL_WINDOW_BYTES,
+      'windowBytesMax is at least the initial window size',
+    )
     this.host = host
     this.acceptsStreams = config.acceptStreams
     this.outageTimeoutMs = config.outageTimeoutMs
     this.rttIntervalMs = config.rttIntervalMs ?? Number.POSITIVE_INFINITY
     this.streams = new StreamSet(config, host, nowMs)
-    const { keepAliveIntervalMs, keepAliveTimeoutMs, strain } = config
-    this.keepAlive = new KeepAlive(keepAliveIntervalMs, keepAliveTimeoutMs, nowMs, strain)
+    const { keepAliveIntervalMs, keepAliveTimeoutMs, overload } = config
+    this.keepAlive = new KeepAlive(keepAliveIntervalMs, keepAliveTimeoutMs, nowMs, overload)
     // Ping before any data is sent, to measure the idle link.
-    if (config.rttIntervalMs !== undefined) this.streams.flight.mark(nowMs)
+    if (config.rttIntervalMs !== undefined) this.streams.flight.sendMarker(nowMs)
   }
 
   /** The most recent RTT, or undefined before the first pong. */
@@ -125,8 +128,8 @@ export class Session {
   }
 
   /** When the last byte arrived from the peer. */
-  get heardMs(): number {
-    return this.keepAlive.heardMs
+  get lastReceivedMs(): number {
+    return this.keepAlive.lastReceivedMs
   }
 
   /** Number of active streams, whichever side opened them. Finished streams do not count. */
@@ -141,7 +144,7 @@ export class Session {
 
   /** True if `open` would currently return a stream. */
   get canOpen(): boolean {
-    const isUsable = !this.isOver && !this.isPeerGone && !this.isSilent
+    const isUsable = !this.hasClosed && !this.isPeerGone && !this.isSilent
     return isUsable && !this.streams.isFull && this.streams.hasIds
   }
 
@@ -156,7 +159,7 @@ export class Session {
   }
 
   get isClosed(): boolean {
-    return this.isOver
+    return this.hasClosed
   }
 
   /**
@@ -164,42 +167,44 @@ export class Session {
    * modify them afterwards.
    */
   receive(bytes: Uint8Array, nowMs: number): void {
-    if (this.isOver) return
+    if (this.hasClosed) return
     const isShort = bytes.length < HEADER_BYTES && bytes.length !== this.decoder.payloadLeft
-    if (isShort && !this.count(this.isWanted ? 'shortRead' : 'idleShortRead')) return
+    if (isShort && !this.countCheapFrame(this.isReadingPayload ? 'shortRead' : 'idleShortRead'))
+      return
     assert(!this.isReceiving, 'receive is not called reentrantly')
     this.isReceiving = true
     this.streams.nowMs = nowMs
-    this.keepAlive.heard(nowMs)
-    this.hasHeard = true
+    this.keepAlive.onReceived(nowMs)
+    this.hasReceived = true
     this.decoder.push(bytes)
-    while (!this.isOver) {
+    while (!this.hasClosed) {
       const part = this.decoder.next()
       if (part === 'starved') break
-      if (part === 'frame') this.frame()
-      else this.payload()
+      if (part === 'frame') this.onFrame()
+      else this.onPayload()
     }
     this.isReceiving = false
   }
 
   /** Checks all deadlines. Call it about once a second. */
   tick(nowMs: number): void {
-    if (this.isOver) return
+    if (this.hasClosed) return
     this.streams.nowMs = nowMs
     this.flood.tick()
-    const { sentBytes, pings, isCreditRttOld } = this.streams.flight
-    this.keepAlive.spoke(sentBytes > this.tickedSentBytes ? nowMs : pings.sentMs)
-    this.tickedSentBytes = sentBytes
-    const pulse = this.keepAlive.tick(nowMs)
+    const { sentBytes, pings, isCreditRttStale } = this.streams.flight
+    this.keepAlive.onSent(sentBytes > this.sentBytesAtLastTick ? nowMs : pings.sentMs)
+    this.sentBytesAtLastTick = sentBytes
+    const action = this.keepAlive.tick(nowMs)
     if (this.silentSinceMs !== undefined) {
-      const isKept = this.streams.size > 0 && nowMs - this.silentSinceMs < this.outageTimeoutMs
-      if (!isKept) this.fail(new YamuxError('keep-alive-timeout'))
-    } else if (pulse === 'dead') {
-      this.fallSilent(new YamuxError('keep-alive-timeout'), nowMs)
+      const shouldKeepWaiting =
+        this.streams.size > 0 && nowMs - this.silentSinceMs < this.outageTimeoutMs
+      if (!shouldKeepWaiting) this.fail(new YamuxError('keep-alive-timeout'))
+    } else if (action === 'dead') {
+      this.markSilent(new YamuxError('keep-alive-timeout'), nowMs)
     }
-    if (this.isOver) return
-    const isRttDue = isCreditRttOld || nowMs - pings.sentMs >= this.rttIntervalMs
-    if (pulse === 'ping' || isRttDue) this.streams.flight.mark(nowMs)
+    if (this.hasClosed) return
+    const isRttDue = isCreditRttStale || nowMs - pings.sentMs >= this.rttIntervalMs
+    if (action === 'ping' || isRttDue) this.streams.flight.sendMarker(nowMs)
     const hasDeadlines = !this.isSilent && nowMs - this.resumedMs >= CATCH_UP_MS
     if (this.streams.size > 0) this.streams.tick(nowMs, hasDeadlines)
   }
@@ -208,17 +213,17 @@ export class Session {
    * Marks the peer as unresponsive. The session closes with `cause` if it has no streams to keep,
    * or if nothing was ever received, in which case there may be no connection at all.
    */
-  fallSilent(cause: YamuxError, nowMs: number): void {
-    if (this.isOver || this.isSilent) return
-    if (this.outageTimeoutMs === 0 || !this.hasHeard) return this.fail(cause)
+  markSilent(cause: YamuxError, nowMs: number): void {
+    if (this.hasClosed || this.isSilent) return
+    if (this.outageTimeoutMs === 0 || !this.hasReceived) return this.fail(cause)
     this.silentSinceMs = nowMs
-    this.streams.loseIdle(new YamuxError('refused', undefined, { cause }))
+    this.streams.abortIdle(new YamuxError('refused', undefined, { cause }))
     this.streams.silent(new YamuxError('session-lost', undefined, { cause }))
-    if (this.isOver || this.streams.size === 0) {
+    if (this.hasClosed || this.streams.size === 0) {
       this.silentSinceMs = undefined
       return this.fail(cause)
     }
-    this.host.control(TypeAndFlags.ping, 0, SILENCE_PING)
+    this.host.control(TypeAndFlags.ping, 0, OUTAGE_PING)
     this.host.silent?.(cause)
   }
 
@@ -247,7 +252,7 @@ export class Session {
    * that it accepted some bytes and has not stalled.
    */
   setCongested(congested: boolean): void {
-    if (!this.isOver) this.streams.line.setCongested(congested, this.streams.nowMs)
+    if (!this.hasClosed) this.streams.scheduler.setCongested(congested, this.streams.nowMs)
   }
 
   /** Whether the stream is open in at least one direction. */
@@ -263,7 +268,7 @@ export class Session {
 
   /** Asks the peer to open no more streams, but still accepts those already in flight. */
   retire(code: GoAwayCode = GoAwayCode.normal): void {
-    if (this.isOver || this.isGoingAway) return
+    if (this.hasClosed || this.isGoingAway) return
     this.isGoingAway = true
     this.host.control(TypeAndFlags.goAway, 0, code)
   }
@@ -272,27 +277,29 @@ export class Session {
    * Closes the session. Sends GoAway if `code` is given, then notifies each stream and the host.
    */
   close(code: GoAwayCode | undefined, error: YamuxError): void {
-    if (this.isOver) return
-    this.isOver = true
+    if (this.hasClosed) return
+    this.hasClosed = true
     this.receiver = undefined
     if (code !== undefined) this.host.control(TypeAndFlags.goAway, 0, code)
-    this.streams.loseIdle(new YamuxError('refused', undefined, { cause: error }))
-    this.streams.loseAll(new YamuxError('session-lost', undefined, { cause: error }))
+    this.streams.abortIdle(new YamuxError('refused', undefined, { cause: error }))
+    this.streams.abortAll(new YamuxError('session-lost', undefined, { cause: error }))
     this.host.closed(error)
   }
 
-  private frame(): void {
+  private onFrame(): void {
     const { typeAndFlags, streamId, length } = this.decoder
     switch (typeAndFlags >>> 16) {
       case FrameType.data:
       case FrameType.windowUpdate:
-        return this.streamFrame(typeAndFlags, streamId, length)
+        return this.onStreamFrame(typeAndFlags, streamId, length)
       case FrameType.ping:
-        return this.pinged(typeAndFlags, streamId, length)
+        return this.onPing(typeAndFlags, streamId, length)
       case FrameType.goAway:
-        return this.peerLeaves(length)
+        return this.onGoAway(length)
       default:
-        return this.violated(`version ${typeAndFlags >>> 24}, type ${(typeAndFlags >>> 16) & 0xff}`)
+        return this.failProtocol(
+          `version ${typeAndFlags >>> 24}, type ${(typeAndFlags >>> 16) & 0xff}`,
+        )
     }
   }
 
@@ -300,90 +307,92 @@ export class Session {
    * Handles a data or window update frame, in this order: SYN, ACK, credit or payload, FIN. RST
    * overrides the rest.
    */
-  private streamFrame(typeAndFlags: number, streamId: number, length: number): void {
+  private onStreamFrame(typeAndFlags: number, streamId: number, length: number): void {
     this.receiver = undefined
-    if ((typeAndFlags & Flag.syn) !== 0) this.incoming(streamId)
+    if ((typeAndFlags & Flag.syn) !== 0) this.onSyn(streamId)
     const stream = this.streams.get(streamId)
     const isData = typeAndFlags >>> 16 === FrameType.data
     if (stream === undefined || stream.isIdle) {
-      if (!this.streams.late.explains(isData ? length : 0, this.streams.nowMs)) this.count('noop')
+      if (!this.streams.lateFrames.tryConsume(isData ? length : 0, this.streams.nowMs))
+        this.countCheapFrame('noop')
     } else if ((typeAndFlags & Flag.rst) !== 0) {
-      if (this.streams.isPeerId(streamId) && !this.countOwn('cancellation')) return
-      const hasAnswered = (typeAndFlags & Flag.ack) !== 0
+      if (this.streams.isPeerId(streamId) && !this.countUnlessForClients('cancellation')) return
+      const hasAck = (typeAndFlags & Flag.ack) !== 0
       // In a data frame, the length is the payload size, and the payload holds the reason.
-      if (isData && length > 0) this.resetting = new ResetText({ stream, hasAnswered })
-      else this.peerRst(stream, hasAnswered, isData ? ResetReason.none : length)
+      if (isData && length > 0) this.pendingReset = new ResetText({ stream, hasAnswered: hasAck })
+      else this.onRst(stream, hasAck, isData ? ResetReason.none : length)
     } else {
-      stream.answered()
-      if (isData) this.dataFrame(stream, typeAndFlags, length)
-      else this.windowUpdate(stream, typeAndFlags, length)
+      stream.onPeerFrame()
+      if (isData) this.onDataFrame(stream, typeAndFlags, length)
+      else this.onWindowUpdate(stream, typeAndFlags, length)
     }
   }
 
-  private dataFrame(stream: MuxStream, typeAndFlags: number, length: number): void {
+  private onDataFrame(stream: MuxStream, typeAndFlags: number, length: number): void {
     if (!stream.reserve(length)) {
-      this.violated(`data beyond the window of stream ${stream.id}`)
+      this.failProtocol(`data beyond the window of stream ${stream.id}`)
     } else if (length > 0) {
       this.receiver = stream
     } else if ((typeAndFlags & Flag.fin) !== 0) {
-      this.peerFin(stream)
+      this.onFin(stream)
     } else if (typeAndFlags === 0) {
-      this.count('noop')
+      this.countCheapFrame('noop')
     }
   }
 
-  private peerRst(stream: MuxStream, hasAnswered: boolean, reason: number, text?: string): void {
+  private onRst(stream: MuxStream, hasAck: boolean, reason: number, text?: string): void {
     if (reason === ResetReason.declined) this.host.serviceUnreachable?.()
-    stream.peerRst(hasAnswered, reason, text)
+    stream.peerRst(hasAck, reason, text)
   }
 
-  private resetPayload(resetting: NonNullable<typeof this.resetting>): void {
-    resetting.push(this.decoder.payload)
+  private onResetPayload(pendingReset: NonNullable<typeof this.pendingReset>): void {
+    pendingReset.push(this.decoder.payload)
     if (this.decoder.payloadLeft > 0) return
-    this.resetting = undefined
-    const { target, reason = ResetReason.none, text } = resetting
+    this.pendingReset = undefined
+    const { target, reason = ResetReason.none, text } = pendingReset
     if (target.stream.isClosed) return
-    this.peerRst(target.stream, target.hasAnswered, reason, text === '' ? undefined : text)
+    this.onRst(target.stream, target.hasAnswered, reason, text === '' ? undefined : text)
   }
 
-  private payload(): void {
-    this.keepAlive.heardPayload()
+  private onPayload(): void {
+    this.keepAlive.onPayloadReceived()
     this.streams.flight.receivedBytes += this.decoder.payload.length
-    if (this.resetting !== undefined) return this.resetPayload(this.resetting)
+    if (this.pendingReset !== undefined) return this.onResetPayload(this.pendingReset)
     const stream = this.receiver
     if (stream === undefined) return
     stream.deliver(this.decoder.payload)
     const isLast = this.decoder.payloadLeft === 0
-    if (isLast && (this.decoder.typeAndFlags & Flag.fin) !== 0) this.peerFin(stream)
+    if (isLast && (this.decoder.typeAndFlags & Flag.fin) !== 0) this.onFin(stream)
   }
 
-  private windowUpdate(stream: MuxStream, typeAndFlags: number, credit: number): void {
+  private onWindowUpdate(stream: MuxStream, typeAndFlags: number, credit: number): void {
     if (typeAndFlags === TypeAndFlags.windowUpdate && credit < NOOP_CREDIT_BYTES) {
-      const isNews = credit === 0 && !this.streams.isPeerId(stream.id) && stream.peerConfirmed()
-      if (!isNews) this.count('noop')
+      const isConfirmation =
+        credit === 0 && !this.streams.isPeerId(stream.id) && stream.peerConfirmed()
+      if (!isConfirmation) this.countCheapFrame('noop')
     }
-    if (credit > 0) stream.granted(credit)
-    if ((typeAndFlags & Flag.fin) !== 0) this.peerFin(stream)
+    if (credit > 0) stream.onCredit(credit)
+    if ((typeAndFlags & Flag.fin) !== 0) this.onFin(stream)
   }
 
-  private peerFin(stream: MuxStream): void {
-    if (stream.isClosed || this.isOver) return
-    if (!stream.peerFin()) this.violated(`a second FIN on stream ${stream.id}`)
+  private onFin(stream: MuxStream): void {
+    if (stream.isClosed || this.hasClosed) return
+    if (!stream.peerFin()) this.failProtocol(`a second FIN on stream ${stream.id}`)
   }
 
   /**
    * Handles the peer's SYN. IDs may arrive out of order, because a Go peer assigns them before it
    * sends, so only an ID that is in use counts as a duplicate.
    */
-  private incoming(id: number): void {
+  private onSyn(id: number): void {
     if (!this.streams.isPeerId(id)) {
-      this.violated(`SYN with id ${id}, which has the parity of this side`)
+      this.failProtocol(`SYN with id ${id}, which has the parity of this side`)
     } else if (this.streams.get(id) !== undefined) {
-      this.violated(`a second SYN on stream ${id}`)
+      this.failProtocol(`a second SYN on stream ${id}`)
     } else if (!this.acceptsStreams || this.isRefusing || this.streams.isFull) {
-      const { config, late, nowMs } = this.streams
-      if (config.peerOpensForClients === true) late.expect(INITIAL_WINDOW_BYTES, nowMs)
-      if (this.countOwn('refusal')) this.host.control(TypeAndFlags.rst, id, 0)
+      const { config, lateFrames, nowMs } = this.streams
+      if (config.peerOpensForClients === true) lateFrames.expect(INITIAL_WINDOW_BYTES, nowMs)
+      if (this.countUnlessForClients('refusal')) this.host.control(TypeAndFlags.rst, id, 0)
     } else {
       const stream = this.streams.offer(id)
       this.host.accepted(stream)
@@ -392,59 +401,61 @@ export class Session {
   }
 
   /** Handles a ping or pong. A pong's stream ID may carry the peer's clock (pings.ts). */
-  private pinged(typeAndFlags: number, streamId: number, value: number): void {
-    const { flight, line, nowMs } = this.streams
+  private onPing(typeAndFlags: number, streamId: number, value: number): void {
+    const { flight, scheduler, nowMs } = this.streams
     if ((typeAndFlags & Flag.syn) === 0) {
-      flight.answered(value, streamId, nowMs)
-      line.run()
-      if (value === SILENCE_PING && this.isSilent) this.resume(nowMs)
-    } else if (this.count('ping')) {
-      this.keepAlive.spoke(nowMs)
-      flight.pings.answer(value, nowMs)
+      flight.onPong(value, streamId, nowMs)
+      scheduler.run()
+      if (value === OUTAGE_PING && this.isSilent) this.resume(nowMs)
+    } else if (this.countCheapFrame('ping')) {
+      this.keepAlive.onSent(nowMs)
+      flight.pings.sendPong(value, nowMs)
     }
   }
 
   private resume(nowMs: number): void {
-    if (this.isOver) return
+    if (this.hasClosed) return
     this.silentSinceMs = undefined
     this.resumedMs = nowMs
     this.host.resumed?.()
   }
 
-  private peerLeaves(code: number): void {
+  private onGoAway(code: number): void {
     if (code !== GoAwayCode.normal) {
       this.close(undefined, new YamuxError('peer-go-away', `the peer ended the session (${code})`))
     } else if (!this.isPeerGone) {
       this.isPeerGone = true
-      this.streams.loseIdle(new YamuxError('refused'))
+      this.streams.abortIdle(new YamuxError('refused'))
       this.host.peerGoAway()
     }
   }
 
   /** True if the next bytes are payload for an open stream. */
-  private get isWanted(): boolean {
+  private get isReadingPayload(): boolean {
     return this.receiver !== undefined && this.decoder.payloadLeft > 0
   }
 
   /** Counts a cheap frame. Returns false if it exceeded the flood limit and closed the session. */
-  private count(kind: FloodKind): boolean {
-    if (this.isOver) return false
-    if (this.flood.admits(kind)) return true
+  private countCheapFrame(kind: FloodKind): boolean {
+    if (this.hasClosed) return false
+    if (this.flood.allow(kind)) return true
     this.fail(new YamuxError('flood', `too many frames of kind ${kind}`))
     return false
   }
 
   /** Like `countCheapFrame`, but skips the count if the peer opens streams on behalf of clients. */
-  private countOwn(kind: 'cancellation' | 'refusal'): boolean {
-    return this.streams.config.peerOpensForClients === true ? !this.isOver : this.count(kind)
+  private countUnlessForClients(kind: 'cancellation' | 'refusal'): boolean {
+    return this.streams.config.peerOpensForClients === true
+      ? !this.hasClosed
+      : this.countCheapFrame(kind)
   }
 
-  private violated(rule: string): void {
+  private failProtocol(rule: string): void {
     this.fail(new YamuxError('protocol', `the peer violated the protocol: ${rule}`))
   }
 
   private fail(error: YamuxError): void {
-    this.close(goAwayCodeOf(error), error)
+    this.close(toGoAwayCode(error), error)
   }
 }
 

@@ -34,7 +34,7 @@ const SPARSE_BYTES = 2_048
  */
 export class StreamSender implements Sender {
   private readonly stream: SenderStream
-  private readonly line: SendScheduler
+  private readonly scheduler: SendScheduler
   private readonly window = new SendWindow()
   private readonly queue = new ByteQueue()
   /** `ending` means that `end` was called and FIN follows the queued bytes. */
@@ -42,14 +42,14 @@ export class StreamSender implements Sender {
   /** True if the last `write` returned false, so `drained` must be called. */
   private wantsDrain = false
   /** True while waiting for a backlog slot for the SYN, rather than for the link. */
-  private isHeld = false
+  private isWaitingForSlot = false
   /** What remains of SPARSE_BYTES. Refilled once the session has delivered `renewalBytes`. */
   private sparseBytes = 0
   private renewalBytes = 0
 
-  constructor(stream: SenderStream, line: SendScheduler) {
+  constructor(stream: SenderStream, scheduler: SendScheduler) {
     this.stream = stream
-    this.line = line
+    this.scheduler = scheduler
   }
 
   get queuedBytes(): number {
@@ -59,17 +59,17 @@ export class StreamSender implements Sender {
   /** Accepts all bytes. Returns false if the writer should wait for `drained`. */
   write(bytes: Uint8Array): boolean {
     assert(this.phase === 'open', 'write is not called after end')
-    if (this.leavesWhole(bytes.length)) this.sendData(bytes)
+    if (this.canSendDirectly(bytes.length)) this.sendData(bytes)
     else this.enqueue(bytes)
-    return this.askForDrain()
+    return this.checkBackpressure()
   }
 
   /** Like `write`, for a buffer that the caller reuses after this returns. */
   writeLent(bytes: Uint8Array): boolean {
     assert(this.phase === 'open', 'writeLent is not called after end')
-    if (this.leavesWhole(bytes.length)) this.sendData(bytes)
+    if (this.canSendDirectly(bytes.length)) this.sendData(bytes)
     else this.enqueue(new Uint8Array(bytes))
-    return this.askForDrain()
+    return this.checkBackpressure()
   }
 
   end(): void {
@@ -83,27 +83,27 @@ export class StreamSender implements Sender {
     this.phase = 'ended'
     this.wantsDrain = false
     this.queue.clear()
-    this.line.leave(this)
+    this.scheduler.leave(this)
   }
 
-  granted(byteCount: number): void {
+  onCredit(byteCount: number): void {
     this.window.grant(byteCount)
     if (this.queue.byteLength > 0 || this.wantsDrain) this.resume()
   }
 
   /** Resumes sending after waiting for a backlog slot or for credit. */
   resume(): void {
-    this.isHeld = false
-    this.pumpOutOfTurn()
+    this.isWaitingForSlot = false
+    this.pumpUnscheduled()
     this.settle()
   }
 
   takeTurn(): void {
-    const { flight } = this.line
+    const { flight } = this.scheduler
     this.pump(flight.frameBytes)
     this.sparseBytes = 0
     this.renewalBytes = flight.sentBytes
-    if (this.queue.byteLength > 0) this.joinLine()
+    if (this.queue.byteLength > 0) this.joinScheduler()
     else this.settle()
   }
 
@@ -114,25 +114,25 @@ export class StreamSender implements Sender {
   /** True if nothing is queued and the next byte could be sent immediately. */
   private get isWritable(): boolean {
     if (this.queue.byteLength > 0 || this.window.available === 0) return false
-    return !this.line.isFull || this.mayOvertake()
+    return !this.scheduler.isFull || this.mayBypassQueue()
   }
 
   private enqueue(bytes: Uint8Array): void {
     this.queue.push(bytes)
-    this.pumpOutOfTurn()
+    this.pumpUnscheduled()
   }
 
   /** Sends whatever does not have to wait in the scheduler's queue. */
-  private pumpOutOfTurn(): void {
-    if (!this.line.isBusy) return this.pump(Infinity)
-    if (this.line.has(this) || !this.mayOvertake()) return
+  private pumpUnscheduled(): void {
+    if (!this.scheduler.isBusy) return this.pump(Infinity)
+    if (this.scheduler.has(this) || !this.mayBypassQueue()) return
     const { byteLength } = this.queue
     this.pump(this.sparseBytes, true)
     this.sparseBytes -= byteLength - this.queue.byteLength
   }
 
-  private mayOvertake(): boolean {
-    const { flight, isCongested } = this.line
+  private mayBypassQueue(): boolean {
+    const { flight, isCongested } = this.scheduler
     if (flight.deliveredBytes >= this.renewalBytes) {
       this.sparseBytes = SPARSE_BYTES
       this.renewalBytes = flight.sentBytes + 1
@@ -141,45 +141,53 @@ export class StreamSender implements Sender {
   }
 
   /** Returns true if more may be written. Otherwise arranges for `drained` to be called. */
-  private askForDrain(): boolean {
+  private checkBackpressure(): boolean {
     this.wantsDrain = !this.isWritable
-    if (this.wantsDrain) this.joinLine()
+    if (this.wantsDrain) this.joinScheduler()
     return !this.wantsDrain
   }
 
   /** Returns true if the bytes fit in one frame that can be sent now, bypassing the queue. */
-  private leavesWhole(byteCount: number): boolean {
+  private canSendDirectly(byteCount: number): boolean {
     return (
       byteCount > 0 &&
-      byteCount <= this.line.flight.frameBytes &&
+      byteCount <= this.scheduler.flight.frameBytes &&
       this.queue.byteLength === 0 &&
-      !this.line.isBusy &&
+      !this.scheduler.isBusy &&
       this.mayOpen() &&
       byteCount <= this.window.available
     )
   }
 
   private pump(bytesMax: number, isSparse = false): void {
-    const { line } = this
-    let left = bytesMax
-    while (left > 0 && this.queue.byteLength > 0 && !(isSparse ? line.isCongested : line.isFull)) {
+    const { scheduler } = this
+    let remainingBytes = bytesMax
+    while (
+      remainingBytes > 0 &&
+      this.queue.byteLength > 0 &&
+      !(isSparse ? scheduler.isCongested : scheduler.isFull)
+    ) {
       if (!this.mayOpen() || this.window.available === 0) return
-      const frameBytes = Math.min(left, this.window.available, line.flight.frameBytes)
+      const frameBytes = Math.min(
+        remainingBytes,
+        this.window.available,
+        scheduler.flight.frameBytes,
+      )
       const payload = this.queue.shift(frameBytes)
-      left -= payload.length
+      remainingBytes -= payload.length
       this.sendData(payload, isSparse)
     }
   }
 
   private mayOpen(): boolean {
-    this.isHeld = !this.stream.ensureOpened()
-    return !this.isHeld
+    this.isWaitingForSlot = !this.stream.ensureOpened()
+    return !this.isWaitingForSlot
   }
 
   private sendData(payload: Uint8Array, isSparse = false): void {
     this.window.take(payload.length)
     this.stream.sendData(payload)
-    this.line.flight.sent(HEADER_BYTES + payload.length, isSparse)
+    this.scheduler.flight.onSent(HEADER_BYTES + payload.length, isSparse)
   }
 
   private sendFin(): void {
@@ -196,7 +204,7 @@ export class StreamSender implements Sender {
       this.wantsDrain = false
       if (this.phase === 'open') this.stream.drained()
     } else {
-      this.joinLine()
+      this.joinScheduler()
     }
   }
 
@@ -204,8 +212,8 @@ export class StreamSender implements Sender {
    * Joins the scheduler's queue only if the stream could send. Otherwise the queue would never
    * empty.
    */
-  private joinLine(): void {
-    const wants = this.queue.byteLength > 0 || this.wantsDrain
-    if (wants && !this.isHeld && this.window.available > 0) this.line.join(this)
+  private joinScheduler(): void {
+    const hasWork = this.queue.byteLength > 0 || this.wantsDrain
+    if (hasWork && !this.isWaitingForSlot && this.window.available > 0) this.scheduler.join(this)
   }
 }

@@ -1,4 +1,8 @@
-import { evictions, GROWN_SHARE, type HolderSet } from '../std/held-budget.ts'
+import {
+  selectEvictions,
+  WINDOW_GROWTH_FRACTION,
+  type BufferHolderSet,
+} from '../std/receive-budget.ts'
 import { IdMap } from '../std/id-map.ts'
 import type { SessionConfig } from './config.ts'
 import type { YamuxError } from './errors.ts'
@@ -11,13 +15,13 @@ import { LateFrames } from './flood-guard.ts'
 import { SendScheduler } from './send-scheduler.ts'
 
 /** A session's open streams by ID, and the state that they share. */
-export class StreamSet implements StreamHost, FlightHost, HolderSet {
+export class StreamSet implements StreamHost, FlightHost, BufferHolderSet {
   readonly config: SessionConfig
   readonly writer: StreamWriter
-  readonly gate: AckBacklog
+  readonly ackBacklog: AckBacklog
   readonly flight: FlightLimit
-  readonly line: SendScheduler
-  readonly late = new LateFrames()
+  readonly scheduler: SendScheduler
+  readonly lateFrames = new LateFrames()
   nowMs: number
   heldBytes = 0
   private readonly byId = new IdMap<MuxStream>()
@@ -30,9 +34,9 @@ export class StreamSet implements StreamHost, FlightHost, HolderSet {
     this.config = config
     this.writer = writer
     this.nowMs = nowMs
-    this.gate = new AckBacklog(config.unackedMax)
+    this.ackBacklog = new AckBacklog(config.unackedMax)
     this.flight = new FlightLimit(this, config.initialFlightBytes)
-    this.line = new SendScheduler(this.flight, config.writeStallTimeoutMs)
+    this.scheduler = new SendScheduler(this.flight, config.writeStallTimeoutMs)
     this.nextId = config.role === 'client' ? 1 : 2
     config.budget?.join?.(this)
   }
@@ -77,7 +81,7 @@ export class StreamSet implements StreamHost, FlightHost, HolderSet {
   /** Ticks every stream. Deadlines are enforced only if `hasDeadlines` is set. */
   tick(nowMs: number, hasDeadlines: boolean): void {
     for (const stream of this.byId.members()) stream.tick(nowMs, hasDeadlines)
-    if (hasDeadlines) this.line.tick(nowMs)
+    if (hasDeadlines) this.scheduler.tick(nowMs)
   }
 
   /** Notifies all streams that the peer is unresponsive. */
@@ -86,13 +90,13 @@ export class StreamSet implements StreamHost, FlightHost, HolderSet {
   }
 
   /** Aborts the streams that have not sent their SYN yet. */
-  loseIdle(error: YamuxError): void {
-    for (const stream of this.byId.members()) if (stream.isIdle) stream.lose(error)
+  abortIdle(error: YamuxError): void {
+    for (const stream of this.byId.members()) if (stream.isIdle) stream.abortLocally(error)
   }
 
   /** Aborts all streams and leaves the shared budget. */
-  loseAll(error: YamuxError): void {
-    for (const stream of this.byId.members()) stream.lose(error)
+  abortAll(error: YamuxError): void {
+    for (const stream of this.byId.members()) stream.abortLocally(error)
     this.config.budget?.leave?.(this)
   }
 
@@ -107,7 +111,7 @@ export class StreamSet implements StreamHost, FlightHost, HolderSet {
     this.heldBytes += byteCount
     budget?.hold(byteCount, this.nowMs)
     if (byteCount <= 0 || this.heldBytes <= heldBytesMax) return
-    for (const stream of evictions(this, heldBytesMax, this.nowMs)) stream.evict('own')
+    for (const stream of selectEvictions(this, heldBytesMax, this.nowMs)) stream.evict('own')
   }
 
   get rttMs(): number {
@@ -124,8 +128,9 @@ export class StreamSet implements StreamHost, FlightHost, HolderSet {
 
   growWindow(byteCount: number): boolean {
     const { budget, heldBytesMax } = this.config
-    const isAfforded = this.heldBytes + this.grownBytes + byteCount <= heldBytesMax * GROWN_SHARE
-    if ((byteCount > 0 && !isAfforded) || budget?.grow(byteCount) === false) return false
+    const fits =
+      this.heldBytes + this.grownBytes + byteCount <= heldBytesMax * WINDOW_GROWTH_FRACTION
+    if ((byteCount > 0 && !fits) || budget?.grow(byteCount) === false) return false
     this.grownBytes += byteCount
     return true
   }
@@ -134,7 +139,7 @@ export class StreamSet implements StreamHost, FlightHost, HolderSet {
     this.finishedCount += 1
   }
 
-  forget(streamId: number, wasFinished: boolean): void {
+  remove(streamId: number, wasFinished: boolean): void {
     this.byId.delete(streamId)
     if (wasFinished) this.finishedCount -= 1
   }

@@ -43,7 +43,7 @@ export type StreamEvent =
  */
 export type Transition = StreamState | 'violation' | 'never'
 
-const GONE = {
+const NO_TRANSITIONS = {
   synSent: 'never',
   ackSent: 'never',
   finSent: 'never',
@@ -55,7 +55,7 @@ const GONE = {
 
 export const TRANSITIONS = {
   /** The peer's frames with this ID are treated as frames for an unknown stream. */
-  idle: { ...GONE, synSent: 'opening', aborted: 'reset' },
+  idle: { ...NO_TRANSITIONS, synSent: 'opening', aborted: 'reset' },
   opening: {
     synSent: 'never',
     ackSent: 'never',
@@ -75,7 +75,7 @@ export const TRANSITIONS = {
     peerRst: 'reset',
   },
   /** Lasts only for the duration of the `accepted` callback, so no frame can arrive. */
-  offered: { ...GONE, ackSent: 'open', aborted: 'reset' },
+  offered: { ...NO_TRANSITIONS, ackSent: 'open', aborted: 'reset' },
   open: {
     synSent: 'never',
     ackSent: 'never',
@@ -105,6 +105,6 @@ export const TRANSITIONS = {
     peerRst: 'reset',
   },
   /** The stream is removed, so later frames with its ID are for an unknown stream. */
-  closed: GONE,
-  reset: GONE,
+  closed: NO_TRANSITIONS,
+  reset: NO_TRANSITIONS,
 } as const satisfies Record<StreamState, Record<StreamEvent, Transition>>

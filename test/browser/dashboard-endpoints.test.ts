@@ -68,29 +68,32 @@ test('the endpoint page can disconnect a tunnel, and block and unblock the endpo
   await expect.poll(status).toBe(200)
 })
 
-test.each([false, true])('the dashboard warns about a change unless it was persisted (persisted: %s)', async (isSaved) => {
-  const node = await startServer(isSaved ? ['--state-dir', stateFolder()] : [])
-  const service = await HttpService.start((_request, response) => void response.end())
-  await startAgent(node.addresses.upstream, service)
-  const url = `http://127.0.0.1:${node.addresses.admin.port}/ui/#/endpoints/${ENDPOINT}`
-  const dashboard = await openDashboard(url)
-  const { page } = dashboard
-  const warning = page.getByRole('alert').filter({ hasText: 'has not saved your last change' })
-  await page.getByRole('button', { name: 'Block' }).click()
-  await page.getByRole('button', { name: 'Block' }).click()
-  await page.getByRole('button', { name: 'Unblock' }).waitFor()
-  await expect.poll(async () => warning.count()).toBe(isSaved ? 0 : 1)
-  if (isSaved) return
-  expect(await dashboard.findAccessibilityFaults()).toEqual([])
-  await warning.getByRole('button', { name: 'Dismiss' }).click()
-  await warning.waitFor({ state: 'detached' })
+test.each([false, true])(
+  'the dashboard warns about a change unless it was persisted (persisted: %s)',
+  async (isSaved) => {
+    const node = await startServer(isSaved ? ['--state-dir', stateFolder()] : [])
+    const service = await HttpService.start((_request, response) => void response.end())
+    await startAgent(node.addresses.upstream, service)
+    const url = `http://127.0.0.1:${node.addresses.admin.port}/ui/#/endpoints/${ENDPOINT}`
+    const dashboard = await openDashboard(url)
+    const { page } = dashboard
+    const warning = page.getByRole('alert').filter({ hasText: 'has not saved your last change' })
+    await page.getByRole('button', { name: 'Block' }).click()
+    await page.getByRole('button', { name: 'Block' }).click()
+    await page.getByRole('button', { name: 'Unblock' }).waitFor()
+    await expect.poll(async () => warning.count()).toBe(isSaved ? 0 : 1)
+    if (isSaved) return
+    expect(await dashboard.findAccessibilityFaults()).toEqual([])
+    await warning.getByRole('button', { name: 'Dismiss' }).click()
+    await warning.waitFor({ state: 'detached' })
 
-  // Each write warns anew, and names the nodes that lack it.
-  const json = { durable: false, missing_nodes: [{ id: 'n2', error: 'unreachable' }] }
-  await page.route('**/block', async (route) => route.fulfill({ json }))
-  await page.getByRole('button', { name: 'Unblock' }).click()
-  await warning.getByText('do not enforce your last change yet: n2 (unreachable)').waitFor()
-})
+    // Each write warns anew, and names the nodes that lack it.
+    const json = { durable: false, missing_nodes: [{ id: 'n2', error: 'unreachable' }] }
+    await page.route('**/block', async (route) => route.fulfill({ json }))
+    await page.getByRole('button', { name: 'Unblock' }).click()
+    await warning.getByText('do not enforce your last change yet: n2 (unreachable)').waitFor()
+  },
+)
 
 test("the network page shows replicas, allowlists and services, and a service's connect command works", async () => {
   const node = await startServer()
@@ -163,9 +166,9 @@ test("the endpoint page lists the endpoint's TCP ports and can close one", async
   const row = page.getByRole('row', { name: `127.0.0.1:${port} 203.0.113.0/24` })
   await row.waitFor()
   await row.getByRole('button', { name: 'Close' }).click()
-  await row.getByText('Its connections end.').waitFor()
+  await row.getByText('Open connections will be closed.').waitFor()
   await row.getByRole('button', { name: 'Close' }).click()
   await row.waitFor({ state: 'detached' })
-  await page.getByText('Never: it is in the file').waitFor()
+  await page.getByText('Never (set in the config file)').waitFor()
   expect(faults.filter((fault) => !fault.includes('404'))).toEqual([])
 })

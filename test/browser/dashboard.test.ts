@@ -172,7 +172,7 @@ test("the overview reports a service's 500s as failures, and the Security page l
 
   await page.goto(`${dashboardOf(node.addresses.admin)}#/security`)
   const first = page.locator('main section', { hasText: 'Who may use' }).locator('li').first()
-  expect(await first.innerText()).toMatch(/^upstream port[^]*anyone who reaches it$/)
+  expect(await first.innerText()).toMatch(/^upstream port[^]*no authentication$/)
   expect(await page.locator('main h2').first().innerText()).toBe('Who may use the ports')
 })
 
@@ -188,7 +188,7 @@ test('an invalid stored access rule is shown as a problem, and the Security page
   const old = { ...record, value: { ...record.value, endpoint: 'wiki, www' } }
   await api.get('importRecords', { body: { records: [old], overwrite: true } })
   const { page } = await openDashboard(dashboardOf(node.addresses.admin))
-  await page.getByText('The rule of access old is invalid and admits nobody.').click()
+  await page.getByText('The rule of access old is invalid and denies all requests.').click()
   const part = page.locator('main section', { hasText: 'Invalid rules' })
   expect(await part.innerText()).toMatch(/old[^]*endpoint is no list/)
 })

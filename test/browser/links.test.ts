@@ -67,7 +67,7 @@ test('share links: a link clicked on another site opens a Vite app with hot relo
   await revoke('one')
   await lost
   await page.reload()
-  await sees(page, 'This link has ended')
+  await sees(page, 'This link is no longer valid')
 })
 
 const WORKER = `addEventListener('fetch', (event) => {

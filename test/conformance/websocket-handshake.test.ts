@@ -149,20 +149,23 @@ const jsonAnswer = (status: string, body: string): string =>
   `HTTP/1.1 ${status}\r\ncontent-length: ${body.length}\r\n\r\n${body}`
 
 describe('client handshake', () => {
-  test.each(['http:', 'ws:'])('dials a %s URL and sends its path, query and headers', async (protocol) => {
-    let request = ''
-    const url = await rawServer((head) => answerHead((request = head)))
-    url.protocol = protocol
-    const probe = await dial(url)
-    expect(request).toMatch(/^GET \/piko\/v1\/upstream\/a%20b\?c=d HTTP\/1\.1\r\n/)
-    expect(request).toMatch(/^host: localhost:\d+$/im)
-    expect(request).toMatch(/^authorization: Bearer t$/im)
-    expect(request).toMatch(/^sec-websocket-version: 13$/im)
-    expect(request).toMatch(/^sec-websocket-key: [+/\w]{22}==$/im)
-    expect(request).not.toMatch(/^sec-websocket-extensions:/im)
-    probe.transport.destroy()
-    await probe.closed()
-  })
+  test.each(['http:', 'ws:'])(
+    'dials a %s URL and sends its path, query and headers',
+    async (protocol) => {
+      let request = ''
+      const url = await rawServer((head) => answerHead((request = head)))
+      url.protocol = protocol
+      const probe = await dial(url)
+      expect(request).toMatch(/^GET \/piko\/v1\/upstream\/a%20b\?c=d HTTP\/1\.1\r\n/)
+      expect(request).toMatch(/^host: localhost:\d+$/im)
+      expect(request).toMatch(/^authorization: Bearer t$/im)
+      expect(request).toMatch(/^sec-websocket-version: 13$/im)
+      expect(request).toMatch(/^sec-websocket-key: [+/\w]{22}==$/im)
+      expect(request).not.toMatch(/^sec-websocket-extensions:/im)
+      probe.transport.destroy()
+      await probe.closed()
+    },
+  )
 
   test.each([
     ['401 Unauthorized', '{"error":"invalid token"}', '401: invalid token'],

@@ -95,9 +95,12 @@ const CASES: readonly (readonly [string, ServerOptions, ClientTlsOptions, string
 ]
 
 describe('dialWebSocket over TLS', () => {
-  test.each(CASES)('connects or explains the failure with %s', async (_name, server, client, expected) => {
-    expect(await dial(await serve(server), client)).toBe(expected)
-  })
+  test.each(CASES)(
+    'connects or explains the failure with %s',
+    async (_name, server, client, expected) => {
+      expect(await dial(await serve(server), client)).toBe(expected)
+    },
+  )
 
   test('explains the failure when the port does not speak TLS', async () => {
     const server = createHttpServer()

@@ -125,7 +125,7 @@ const REFUSED: readonly Denied[] = [
   }),
   { name: 'a text message', frames: [{ opcode: OP.text, payload: text('hi') }], closeCode: 1003 },
   {
-    name: 'a continuation without a message',
+    name: 'continuation frame without a preceding message',
     frames: [continued(text('x'), true)],
     closeCode: 1002,
   },
@@ -314,27 +314,33 @@ describe.each(SUBJECTS)('WebSocket implementation $kind in the $role role', (sub
     [1000, ''],
     [1001, 'going'],
     [undefined, ''],
-  ] as const)('echoes a Close frame (code %s, reason "%s") and treats it as a clean close', async (code, reason) => {
-    const { probe, peer } = await pairOf(subject)
-    peer.send({ opcode: OP.close, payload: code === undefined ? NONE : closeBody(code, reason) })
-    const answer = await peer.nextFrame()
-    expect(answer?.opcode).toBe(OP.close)
-    if (code === undefined) expect(answer?.payload.length).toBe(0)
-    else expect(Buffer.from(answer?.payload ?? NONE).readUInt16BE()).toBe(code)
-    await peer.ended()
-    peer.socket.end()
-    expect(await probe.closed()).toBeUndefined()
-  })
+  ] as const)(
+    'echoes a Close frame (code %s, reason "%s") and treats it as a clean close',
+    async (code, reason) => {
+      const { probe, peer } = await pairOf(subject)
+      peer.send({ opcode: OP.close, payload: code === undefined ? NONE : closeBody(code, reason) })
+      const answer = await peer.nextFrame()
+      expect(answer?.opcode).toBe(OP.close)
+      if (code === undefined) expect(answer?.payload.length).toBe(0)
+      else expect(Buffer.from(answer?.payload ?? NONE).readUInt16BE()).toBe(code)
+      await peer.ended()
+      peer.socket.end()
+      expect(await probe.closed()).toBeUndefined()
+    },
+  )
 
-  test.each([1011, 1014, 3000, 4999])('reports a Close frame with code %i as a peer error', async (code) => {
-    const { probe, peer } = await pairOf(subject)
-    peer.send({ opcode: OP.close, payload: closeBody(code, 'grüße') })
-    expect((await peer.nextFrame())?.opcode).toBe(OP.close)
-    peer.socket.end()
-    const cause = await probe.closed()
-    expect(errorCode(cause)).toBe('peer-closed')
-    expect(cause?.message).toContain(`${code}: grüße`)
-  })
+  test.each([1011, 1014, 3000, 4999])(
+    'reports a Close frame with code %i as a peer error',
+    async (code) => {
+      const { probe, peer } = await pairOf(subject)
+      peer.send({ opcode: OP.close, payload: closeBody(code, 'grüße') })
+      expect((await peer.nextFrame())?.opcode).toBe(OP.close)
+      peer.socket.end()
+      const cause = await probe.closed()
+      expect(errorCode(cause)).toBe('peer-closed')
+      expect(cause?.message).toContain(`${code}: grüße`)
+    },
+  )
 
   test('close() flushes pending data, sends a Close frame and delivers no further data', async () => {
     const { probe, peer } = await pairOf(subject)

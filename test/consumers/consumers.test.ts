@@ -107,15 +107,21 @@ test.each(CASES)('the SDK works with $program on $name', async ({ program, comma
   await expect(exitOf([...command, `${program}.js`])).resolves.toBe(0)
 })
 
-test.skipIf(whyNoRedis() !== undefined).each(RUNTIMES)('the SDK works with ioredis on %s', async (_, ...command) => {
-  const { port } = await startRedis()
-  await expect(exitOf([...command, 'ioredis.js'], { REDIS_PORT: String(port) })).resolves.toBe(0)
-})
+test.skipIf(whyNoRedis() !== undefined).each(RUNTIMES)(
+  'the SDK works with ioredis on %s',
+  async (_, ...command) => {
+    const { port } = await startRedis()
+    await expect(exitOf([...command, 'ioredis.js'], { REDIS_PORT: String(port) })).resolves.toBe(0)
+  },
+)
 
-test.skipIf(whyNoPostgres() !== undefined).each(RUNTIMES)('the SDK works with pg on %s', async (_, ...command) => {
-  const { port } = await startPostgres()
-  await expect(exitOf([...command, 'pg.js'], { POSTGRES_PORT: String(port) })).resolves.toBe(0)
-})
+test.skipIf(whyNoPostgres() !== undefined).each(RUNTIMES)(
+  'the SDK works with pg on %s',
+  async (_, ...command) => {
+    const { port } = await startPostgres()
+    await expect(exitOf([...command, 'pg.js'], { POSTGRES_PORT: String(port) })).resolves.toBe(0)
+  },
+)
 
 test('Jest loads the CommonJS build', async () => {
   const jest = [process.execPath, join(MODULES, 'jest/bin/jest.js'), '--rootDir', '.']
@@ -144,14 +150,17 @@ test.each(
   ['typescript-5.4', 'typescript-5.9', 'typescript'].flatMap((compiler) =>
     PROJECTS.map(({ files, ...options }) => ({ compiler, options, files })),
   ),
-)('$compiler compiles an SDK program with module $options.module', async ({ compiler, options, files }) => {
-  for (const file of files) copyFileSync(join(SOURCE, 'program.ts'), join(FOLDER, file))
-  const tsconfig = { compilerOptions: { ...STRICT, ...options }, files }
-  writeFileSync(join(FOLDER, 'tsconfig.json'), JSON.stringify(tsconfig))
-  // TypeScript 7 is a native program: it is quick, and has no such API.
-  const errors = compiler === 'typescript' ? await runCompiler() : errorsByApi(compiler, tsconfig)
-  expect(errors).toBe('')
-})
+)(
+  '$compiler compiles an SDK program with module $options.module',
+  async ({ compiler, options, files }) => {
+    for (const file of files) copyFileSync(join(SOURCE, 'program.ts'), join(FOLDER, file))
+    const tsconfig = { compilerOptions: { ...STRICT, ...options }, files }
+    writeFileSync(join(FOLDER, 'tsconfig.json'), JSON.stringify(tsconfig))
+    // TypeScript 7 is a native program: it is quick, and has no such API.
+    const errors = compiler === 'typescript' ? await runCompiler() : errorsByApi(compiler, tsconfig)
+    expect(errors).toBe('')
+  },
+)
 
 async function runCompiler(): Promise<string> {
   const tsc = [join(MODULES, 'typescript/bin/tsc'), '-p', '.']

@@ -81,13 +81,17 @@ test('a global install from a git URL works with --install-links', INSTALL, asyn
   expect(await responseBodies(join(prefix, 'lib'), join(prefix, 'bin'))).toEqual(BODIES)
 })
 
-test('a global install from a git URL without --install-links fails and suggests the flag', INSTALL, async () => {
-  const prefix = makeFolder('linked')
-  const install = run(prefix, 'npm', 'install', '--global', '--prefix', prefix, gitUrl)
-  await expect(install).rejects.toThrow('needs --install-links')
-  const left = readdirSync(prefix, { recursive: true, encoding: 'utf8' })
-  expect(left.filter((path) => path.includes('piko'))).toEqual([])
-})
+test(
+  'a global install from a git URL without --install-links fails and suggests the flag',
+  INSTALL,
+  async () => {
+    const prefix = makeFolder('linked')
+    const install = run(prefix, 'npm', 'install', '--global', '--prefix', prefix, gitUrl)
+    await expect(install).rejects.toThrow('needs --install-links')
+    const left = readdirSync(prefix, { recursive: true, encoding: 'utf8' })
+    expect(left.filter((path) => path.includes('piko'))).toEqual([])
+  },
+)
 
 /** The packages of tests and linters are three quarters of an install, and no build reads them. */
 function dropToolsOfTests(file: string): void {

@@ -224,12 +224,15 @@ test.each([
   ['replicaCount: 1', 'false'],
   ['replicaCount: 2', 'true'],
   ['{ replicaCount: 1, autoscaling: { enabled: true } }', 'true'],
-])('with the values %s, a starting node waits for unresponsive join addresses: %s', (values, waits) => {
-  const { ofKind, container } = render('piko', values)
-  const { name, valueFrom } = container.env.at(-1)
-  const env = { [name]: ofKind('ConfigMap')[0].data[valueFrom.configMapKeyRef.key] }
-  expect(String(loadConfig(CHARTS[0].config, { env }).cluster.waitForSilent)).toBe(waits)
-})
+])(
+  'with the values %s, a starting node waits for unresponsive join addresses: %s',
+  (values, waits) => {
+    const { ofKind, container } = render('piko', values)
+    const { name, valueFrom } = container.env.at(-1)
+    const env = { [name]: ofKind('ConfigMap')[0].data[valueFrom.configMapKeyRef.key] }
+    expect(String(loadConfig(CHARTS[0].config, { env }).cluster.waitForSilent)).toBe(waits)
+  },
+)
 
 /** `helm template` leaves out the notes, so a copy of the chart renders them as an object. */
 function notes(values: string): string {
@@ -270,15 +273,18 @@ test.each(
   releases()
     .filter(({ version }) => version !== '0.1.0')
     .flatMap(({ version, commit }) => CHARTS.map(({ name }) => [name, version, commit])),
-)('chart %s renders the same with the default values of release %s (--reuse-values)', (name, _, commit) => {
-  const chart = join(scratchFolder(), name)
-  cpSync(`deploy/helm/${name}`, chart, { recursive: true })
-  const old = execFileSync('git', ['show', `${commit}:deploy/helm/${name}/values.yaml`])
-  writeFileSync(join(chart, 'values.yaml'), old)
-  const flags = name === 'piko' ? ['--set', 'clusterSecret.existingSecret=a'] : []
-  const rendered = helm('template', 'release', chart, '--kube-version', '1.31.0', ...flags)
-  expect(rendered).toBe(template(name, ...flags))
-})
+)(
+  'chart %s renders the same with the default values of release %s (--reuse-values)',
+  (name, _, commit) => {
+    const chart = join(scratchFolder(), name)
+    cpSync(`deploy/helm/${name}`, chart, { recursive: true })
+    const old = execFileSync('git', ['show', `${commit}:deploy/helm/${name}/values.yaml`])
+    writeFileSync(join(chart, 'values.yaml'), old)
+    const flags = name === 'piko' ? ['--set', 'clusterSecret.existingSecret=a'] : []
+    const rendered = helm('template', 'release', chart, '--kube-version', '1.31.0', ...flags)
+    expect(rendered).toBe(template(name, ...flags))
+  },
+)
 
 test('state.urlSecret mounts the database URL from a Secret and needs no volume claim', () => {
   const rendered = template('piko', '--set', 'state.urlSecret=my-database')

@@ -140,25 +140,28 @@ test.each([
   ['upstream', 'bad signatures', undefined, ['401']],
   // No signature is checked for them: the key set has just been loaded.
   ['proxy', 'unknown key ids', 'unknown', ['401']],
-])('%s: valid tokens are still accepted during a flood of tokens with %s', async (door, _, kid, strength) => {
-  const server = await KeyServer.start()
-  server.say(JSON.stringify({ keys: [publicJwk(key, { kid: 'known' })] }))
-  const all = await doors(onAllPorts('jwks.endpoint', server.url.href))
-  const [, port, asked, success] = all.find(([name]) => name === door) as Door
-  // The TCP route asks for a token with an upgrade only.
-  const flood = await Flood.begin(port, asked.upgrade ? '/piko/v1/upstream/e' : asked.path, {
-    kid,
-    connections: strength === FULL ? 300 : 50,
-  })
-  for (const answer of strength) await flood.answered(answer)
-  const tokens = await Promise.all(Array.from({ length: 5 }, goodToken))
-  const good = tokens.map(async (token) => knock(port, { ...asked, fields: bearer(token) }))
-  const statuses = (await Promise.all(good)).map(({ status }) => status)
-  flood.end()
-  expect(statuses).toEqual(tokens.map(() => success))
-  // While the key set is loaded once more, its tokens fill the queue of those that wait.
-  expect(FULL).toEqual(expect.arrayContaining([...flood.answers]))
-})
+])(
+  '%s: valid tokens are still accepted during a flood of tokens with %s',
+  async (door, _, kid, strength) => {
+    const server = await KeyServer.start()
+    server.say(JSON.stringify({ keys: [publicJwk(key, { kid: 'known' })] }))
+    const all = await doors(onAllPorts('jwks.endpoint', server.url.href))
+    const [, port, asked, success] = all.find(([name]) => name === door) as Door
+    // The TCP route asks for a token with an upgrade only.
+    const flood = await Flood.begin(port, asked.upgrade ? '/piko/v1/upstream/e' : asked.path, {
+      kid,
+      connections: strength === FULL ? 300 : 50,
+    })
+    for (const answer of strength) await flood.answered(answer)
+    const tokens = await Promise.all(Array.from({ length: 5 }, goodToken))
+    const good = tokens.map(async (token) => knock(port, { ...asked, fields: bearer(token) }))
+    const statuses = (await Promise.all(good)).map(({ status }) => status)
+    flood.end()
+    expect(statuses).toEqual(tokens.map(() => success))
+    // While the key set is loaded once more, its tokens fill the queue of those that wait.
+    expect(FULL).toEqual(expect.arrayContaining([...flood.answers]))
+  },
+)
 
 test.each(['proxy', 'upstream', 'admin'] as const)(
   'a client that floods the %s port with invalid tokens is disconnected and temporarily banned',

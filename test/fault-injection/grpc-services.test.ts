@@ -200,31 +200,35 @@ describe.each([
   })
 })
 
-test("a gRPC stream fails with UNAVAILABLE when its agent or the agent's node is killed", LONG, async () => {
-  const service = await GrpcService.start(h2c)
-  const owner = await startNodeProcess('n1')
-  const other = await startMember('n2', [`--cluster.join=127.0.0.1:${owner.gossip.port}`])
-  const plain = ChannelCredentials.createInsecure()
-  const atOwner = new GrpcClient(owner.proxy, plain)
-  const atOther = new GrpcClient(other.addresses.proxy, plain)
-  const endingsAfter = async (killed: RunningProgram, clients: readonly GrpcClient[]) => {
-    const chats = clients.map((client) => client.call('Chat'))
-    for (const chat of chats) await chat.send('ping').text()
-    await killed.stop('SIGKILL')
-    return Promise.all(chats.map(async (chat) => (await chat.ending()).code))
-  }
-  const agent = new RunningProgram([
-    BUNDLE,
-    'agent',
-    'http',
-    ENDPOINT,
-    `h2c://127.0.0.1:${service.port}`,
-    `--connect.url=http://127.0.0.1:${owner.upstream.port}`,
-  ])
-  await knowsEndpoint(other, 'n1')
-  expect(await endingsAfter(agent, [atOwner, atOther])).toEqual([14, 14])
-  await startAgent(owner.upstream, service, { scheme: 'h2c://' })
-  const status = async () => (await atOther.call('Unary').send('hi').end().ending()).code
-  await expect.poll(status).toBe(0)
-  expect(await endingsAfter(owner.program, [atOther])).toEqual([14])
-})
+test(
+  "a gRPC stream fails with UNAVAILABLE when its agent or the agent's node is killed",
+  LONG,
+  async () => {
+    const service = await GrpcService.start(h2c)
+    const owner = await startNodeProcess('n1')
+    const other = await startMember('n2', [`--cluster.join=127.0.0.1:${owner.gossip.port}`])
+    const plain = ChannelCredentials.createInsecure()
+    const atOwner = new GrpcClient(owner.proxy, plain)
+    const atOther = new GrpcClient(other.addresses.proxy, plain)
+    const endingsAfter = async (killed: RunningProgram, clients: readonly GrpcClient[]) => {
+      const chats = clients.map((client) => client.call('Chat'))
+      for (const chat of chats) await chat.send('ping').text()
+      await killed.stop('SIGKILL')
+      return Promise.all(chats.map(async (chat) => (await chat.ending()).code))
+    }
+    const agent = new RunningProgram([
+      BUNDLE,
+      'agent',
+      'http',
+      ENDPOINT,
+      `h2c://127.0.0.1:${service.port}`,
+      `--connect.url=http://127.0.0.1:${owner.upstream.port}`,
+    ])
+    await knowsEndpoint(other, 'n1')
+    expect(await endingsAfter(agent, [atOwner, atOther])).toEqual([14, 14])
+    await startAgent(owner.upstream, service, { scheme: 'h2c://' })
+    const status = async () => (await atOther.call('Unary').send('hi').end().ending()).code
+    await expect.poll(status).toBe(0)
+    expect(await endingsAfter(owner.program, [atOther])).toEqual([14])
+  },
+)

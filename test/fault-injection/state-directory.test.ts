@@ -169,37 +169,40 @@ async function digestOf(node) {
   return entries.find(({ key }) => key === 'records').value.split(' ')[0]
 }
 
-describe.each(releases().filter(({ version }) => version !== '0.1.0'))('state directory compatibility with $version', (release) => {
-  skipTestsIf(whyNoPreviousRelease())
+describe.each(releases().filter(({ version }) => version !== '0.1.0'))(
+  'state directory compatibility with $version',
+  (release) => {
+    skipTestsIf(whyNoPreviousRelease())
 
-  test('a directory survives upgrades and downgrades, including records with fractional timestamps', async () => {
-    const build = await Build.of(release.commit)
-    onTestFinished(() => build.remove())
-    const flags = [SECRET, `--state-dir=${stateFolder()}`]
-    const old = await startNodeProcess('old', flags, build.program)
-    await block(old, 'a', '3599.999712s')
-    await api(old, '/api/v1/endpoints/a/capture', { for: '1m59.999712s' })
-    const peer = await startNodeProcess('peer', [
-      SECRET,
-      `--cluster.join=${formatHostPort(old.gossip)}`,
-    ])
-    await expect.poll(async () => blocked(peer)).toEqual(['a'])
-    // Nodes pull from each other for as long as their digests differ.
-    await expect.poll(async () => (await digestOf(old)) === (await digestOf(peer))).toBe(true)
-    await peer.program.stop('SIGKILL')
-    await block(old, 'b', '3599.999712s')
-    await old.program.stop('SIGKILL')
-    const ids = ['a', 'b']
-    // 0.2.0 does not read the log, so it needs a clean stop.
-    const signals = release.version === '0.2.0' ? ['SIGTERM'] : ['SIGKILL', 'SIGTERM']
-    const runs = signals.flatMap((signal) => [BUNDLE, build.program].map((one) => [one, signal]))
-    for (const [program, signal] of [...runs, [BUNDLE, 'SIGKILL']]) {
-      const node = await startNodeProcess('n', flags, program)
-      expect(await blocked(node)).toEqual(ids)
-      expect((await api(node, '/api/v1/captures')).captures).toHaveLength(1)
-      ids.push(`n${ids.length}`)
-      await block(node, ids.at(-1))
-      await node.program.stop(signal)
-    }
-  })
-})
+    test('a directory survives upgrades and downgrades, including records with fractional timestamps', async () => {
+      const build = await Build.of(release.commit)
+      onTestFinished(() => build.remove())
+      const flags = [SECRET, `--state-dir=${stateFolder()}`]
+      const old = await startNodeProcess('old', flags, build.program)
+      await block(old, 'a', '3599.999712s')
+      await api(old, '/api/v1/endpoints/a/capture', { for: '1m59.999712s' })
+      const peer = await startNodeProcess('peer', [
+        SECRET,
+        `--cluster.join=${formatHostPort(old.gossip)}`,
+      ])
+      await expect.poll(async () => blocked(peer)).toEqual(['a'])
+      // Nodes pull from each other for as long as their digests differ.
+      await expect.poll(async () => (await digestOf(old)) === (await digestOf(peer))).toBe(true)
+      await peer.program.stop('SIGKILL')
+      await block(old, 'b', '3599.999712s')
+      await old.program.stop('SIGKILL')
+      const ids = ['a', 'b']
+      // 0.2.0 does not read the log, so it needs a clean stop.
+      const signals = release.version === '0.2.0' ? ['SIGTERM'] : ['SIGKILL', 'SIGTERM']
+      const runs = signals.flatMap((signal) => [BUNDLE, build.program].map((one) => [one, signal]))
+      for (const [program, signal] of [...runs, [BUNDLE, 'SIGKILL']]) {
+        const node = await startNodeProcess('n', flags, program)
+        expect(await blocked(node)).toEqual(ids)
+        expect((await api(node, '/api/v1/captures')).captures).toHaveLength(1)
+        ids.push(`n${ids.length}`)
+        await block(node, ids.at(-1))
+        await node.program.stop(signal)
+      }
+    })
+  },
+)

@@ -172,7 +172,7 @@ test('an agent presents a renewed client certificate on its next connection, and
   expect(seen[1]).toBe(seen[0])
   expect(seen[2]).not.toBe(seen[0])
   expect(seen[3]).toBe(seen[2])
-  expect(log.fieldsOf('certificates not read again; those before stay in use')).toEqual([
+  expect(log.injectHeaders('certificates not reloaded; keeping the previous ones')).toEqual([
     { reason: expect.stringMatching(/^connect: tls: cert .* is no PEM certificate/) },
   ])
 })

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { EVENT_TYPES } from '../../src/server/events/event.ts'
-import { signatureFields } from '../../src/server/features/webhooks/webhook-signature.ts'
+import { buildSignatureHeaders } from '../../src/server/features/webhooks/webhook-signature.ts'
 import { formatHostPort, type HostPort } from '../../src/std/host-port.ts'
 import { ApiClient } from '../support/api-client.ts'
 import {
@@ -46,7 +46,7 @@ test('the example receiver from the docs accepts events, and rejects forged sign
 
   const send = async (timestampSeconds: number, key: string) => {
     const body = JSON.stringify({ id: 'x', type: 'node.left', subject: 'n', data: {} })
-    const headers = signatureFields({ id: 'x', timestampSeconds, body }, key)
+    const headers = buildSignatureHeaders({ id: 'x', timestampSeconds, body }, key)
     return (await fetch(url, { method: 'POST', headers, body })).status
   }
   const nowSeconds = Math.floor(Date.now() / 1_000)

@@ -8,26 +8,30 @@ import { DOMAIN, publicMachine } from './public-machine.ts'
 
 skipTestsIf(whyNoNamespaces() ?? PEBBLE_OBSTACLE)
 
-test('piko init and the commands that it prints set up trusted HTTPS that requires a token', { timeout: 300_000 }, async () => {
-  const { shell, pebble } = await publicMachine()
-  const init = `piko init --domain ${DOMAIN} --email ops@example.com ${pebble}`
-  const printed = await shell.until(init, `*.${DOMAIN}.`)
-  const commands = Array.from(printed.matchAll(/^ {4}(\S.*)$/gm), ([, command = '']) => command)
-  expect(commands).toHaveLength(8)
-  const [server, variable, doctor, agentToken, agent, clientToken, curl, open] = commands
+test(
+  'piko init and the commands that it prints set up trusted HTTPS that requires a token',
+  { timeout: 300_000 },
+  async () => {
+    const { shell, pebble } = await publicMachine()
+    const init = `piko init --domain ${DOMAIN} --email ops@example.com ${pebble}`
+    const printed = await shell.until(init, `*.${DOMAIN}.`)
+    const commands = Array.from(printed.matchAll(/^ {4}(\S.*)$/gm), ([, command = '']) => command)
+    expect(commands).toHaveLength(8)
+    const [server, variable, doctor, agentToken, agent, clientToken, curl, open] = commands
 
-  await shell.begin(server.replace('sudo piko install', 'piko'))
-  await shell.until(variable)
-  expect(await shell.until(doctor, 'No problem was found.')).toMatch(/ok +dns +\*\.piko/)
-  await shell.until(agentToken)
-  await shell.begin(agent)
-  await shell.until(clientToken)
-  await shell.until(curl, 'hello')
+    await shell.begin(server.replace('sudo piko install', 'piko'))
+    await shell.until(variable)
+    expect(await shell.until(doctor, 'No problem was found.')).toMatch(/ok +dns +\*\.piko/)
+    await shell.until(agentToken)
+    await shell.begin(agent)
+    await shell.until(clientToken)
+    await shell.until(curl, 'hello')
 
-  const stranger = `curl -sSL -o /dev/null -w '%{http_code} %{scheme}' http://my-app.${DOMAIN}`
-  expect((await shell.run(stranger)).output).toBe('401 HTTPS')
-  const list = 'piko status certificates --output table'
-  expect((await shell.run(list)).output).toMatch(/^my-app\.piko\.example\.com +valid /m)
-  await shell.until(open, 'my-app')
-  await shell.until(stranger, '200 HTTPS')
-})
+    const stranger = `curl -sSL -o /dev/null -w '%{http_code} %{scheme}' http://my-app.${DOMAIN}`
+    expect((await shell.run(stranger)).output).toBe('401 HTTPS')
+    const list = 'piko status certificates --output table'
+    expect((await shell.run(list)).output).toMatch(/^my-app\.piko\.example\.com +valid /m)
+    await shell.until(open, 'my-app')
+    await shell.until(stranger, '200 HTTPS')
+  },
+)

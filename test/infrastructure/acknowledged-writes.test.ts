@@ -1,7 +1,7 @@
 import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { idOf } from '../../src/server/records/record.ts'
+import { formatRecordId } from '../../src/server/records/record.ts'
 import { formatHostPort } from '../../src/std/host-port.ts'
 import { startPostgres, whyNoPostgres } from '../support/database-server.ts'
 import { enrollAt, makeJoinKey, startEnrollingNode } from '../support/enrollment.ts'
@@ -29,7 +29,7 @@ const WITHOUT_RECORDS = new Set([
   'disconnectTunnel',
   'liftBan',
   'forgetMembers',
-  // These need a certificate authority: acme-levers.test.ts.
+  // These need a certificate authority: acme-admin-actions.test.ts.
   'renewCertificate',
   'revokeCertificate',
   'replaceAcmeAccount',
@@ -66,7 +66,8 @@ class Writer {
     const sent = `${operation.id}: ${status} ${text} for ${JSON.stringify(request).slice(0, 2_000)}`
     if (status >= 500 && status !== 507) throw new Error(sent)
     if (status >= 300 || this.recent.length === 0) return false
-    for (const { kind, key } of this.recent) this.changed.set(idOf({ kind, key }), { kind, key })
+    for (const { kind, key } of this.recent)
+      this.changed.set(formatRecordId({ kind, key }), { kind, key })
     this.accepted.get(operation.id).push(request)
     this.generator.records = storeOf(this.node)
       .all()
@@ -114,7 +115,7 @@ describe.each(['state_dir', 'PostgreSQL'])('acknowledged writes with %s', (store
     const node = await startEnrollingNode('n1', [`--state-dir=${folder}`, range, ...database])
     const joining = `--cluster.join=${formatHostPort(node.addresses.gossip)}`
     const peer = await startEnrollingNode('n2', [joining, ...database])
-    await node.log.logged('node told its address', 2)
+    await node.log.logged('node advertised an address', 2)
     const joinKey = await makeJoinKey(node, { uses: 3, approve: true })
     for (const name of ['pump-1', 'pump-2', 'pump-3']) {
       const asked = enrollAt(node.url, name, joinKey)

@@ -9,8 +9,11 @@ import { ClientTls } from '../../src/net/tls/client-tls.ts'
 import { AcmeClient } from '../../src/server/features/acme/protocol/acme-client.ts'
 import type { PlacedOrder } from '../../src/server/features/acme/protocol/acme-client.ts'
 import type { ChallengeSolver } from '../../src/server/features/acme/protocol/challenge-solver.ts'
-import { rootsOf } from '../../src/server/features/acme/protocol/issued-certificate.ts'
-import { alpnCertificate, newPrivateKey } from '../../src/server/features/acme/protocol/x509.ts'
+import { getRootNames } from '../../src/server/features/acme/protocol/issued-certificate.ts'
+import {
+  createAlpnCertificate,
+  newPrivateKey,
+} from '../../src/server/features/acme/protocol/x509.ts'
 import { describeError } from '../../src/std/errors.ts'
 import { readCertificate, TestAuthority } from '../support/certificates.ts'
 import { cleanUp, startShared } from '../support/clean-up.ts'
@@ -89,7 +92,7 @@ test('AcmeClient: obtains a certificate with TLS-ALPN-01', async () => {
   const issued = await newClient().order(['alpn.test'], {
     type: 'tls-alpn-01',
     present: async ({ name, keyAuthorization }) =>
-      server.addContext(name, createSecureContext(alpnCertificate(name, keyAuthorization))),
+      server.addContext(name, createSecureContext(createAlpnCertificate(name, keyAuthorization))),
     cleanUp: async () => {},
   })
   expect(new X509Certificate(issued.chain).subjectAltName).toBe('DNS:alpn.test')
@@ -197,23 +200,26 @@ test.each([
   ['authZ', stuck('pending'), 100, 'undecided', 'not decided on the http-01 challenge'],
   ['authZ', stuck('pending', { error: { detail: 'no route' } }), 20, 'validation', 'no route'],
   ['finalize-order', stuck('processing'), 100, 'timeout', 'still processing'],
-])('AcmeClient: gives up on an order that is stuck after the %s request (%#)', async (step, edit, seconds, code, text) => {
-  const now = performance.now.bind(performance)
-  let aheadMs = 0
-  const clock = vi.spyOn(performance, 'now').mockImplementation(() => now() + aheadMs)
-  onTestFinished(() => clock.mockRestore())
-  // Each response from this step on takes so many seconds.
-  pebble.intercept = async ({ resource }, pass) => {
-    const response = await pass()
-    const isStuck = resource === step || (aheadMs > 0 && resource === 'my-order')
-    if (!isStuck || response.status !== 200) return response
-    aheadMs += seconds * 1_000
-    return { ...response, ...edit(response) }
-  }
-  const failure = { code, message: expect.stringContaining(text), retryAfterMs: 0 }
-  await expect(newClient().order(['stuck.test'], http)).rejects.toMatchObject(failure)
-  expect(aheadMs).toBeLessThanOrEqual(5 * seconds * 1_000)
-})
+])(
+  'AcmeClient: gives up on an order that is stuck after the %s request (%#)',
+  async (step, edit, seconds, code, text) => {
+    const now = performance.now.bind(performance)
+    let aheadMs = 0
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => now() + aheadMs)
+    onTestFinished(() => clock.mockRestore())
+    // Each response from this step on takes so many seconds.
+    pebble.intercept = async ({ resource }, pass) => {
+      const response = await pass()
+      const isStuck = resource === step || (aheadMs > 0 && resource === 'my-order')
+      if (!isStuck || response.status !== 200) return response
+      aheadMs += seconds * 1_000
+      return { ...response, ...edit(response) }
+    }
+    const failure = { code, message: expect.stringContaining(text), retryAfterMs: 0 }
+    await expect(newClient().order(['stuck.test'], http)).rejects.toMatchObject(failure)
+    expect(aheadMs).toBeLessThanOrEqual(5 * seconds * 1_000)
+  },
+)
 
 test('AcmeClient: downloads the certificate of a valid order even after the order has expired', async () => {
   const client = newClient()
@@ -267,16 +273,16 @@ test('AcmeClient: orders only a profile that the CA offers, and selects the pref
   await expect(order({ profile: 'month' })).rejects.toThrow(
     'no profile month; it offers default, week',
   )
-  const [[usual], [preferredChain]] = [rootsOf(rich.rootPem), rootsOf(await rich.root(2))]
+  const [[usual], [preferredChain]] = [getRootNames(rich.rootPem), getRootNames(await rich.root(2))]
   expect(preferredChain).not.toBe(usual)
   const issued = await order({ profile: 'week', preferredChain })
   expect(rich.requests.findLast(({ resource }) => resource === 'order-plz')!.payload).toMatchObject(
     { profile: 'week' },
   )
   expect(Math.round((issued.notAfterMs - issued.notBeforeMs) / 86_400_000)).toBe(7)
-  expect(rootsOf(issued.chain)).toEqual([preferredChain])
+  expect(getRootNames(issued.chain)).toEqual([preferredChain])
   rich.intercept = ({ path }, pass) => (path.endsWith('/alternate/2') ? 'drop' : pass())
-  expect(rootsOf((await order({ preferredChain })).chain)).toEqual([usual])
+  expect(getRootNames((await order({ preferredChain })).chain)).toEqual([usual])
 })
 
 test('AcmeClient: the error for new terms of service includes the URL to visit', async () => {
@@ -309,11 +315,14 @@ test.each([
   ['authZ', replacing('http-01', 'http-02'), 'offers no http-01 challenge for bad.test'],
   ['certZ', () => ({ body: other.cert }), 'is for another key'],
   ['certZ', ({ body }) => ({ body: `${String(body)}${other.key}` }), 'other than certificates'],
-])('AcmeClient: rejects an invalid response to the %s request (%#)', async (resource, edit, message) => {
-  change(resource, edit)
-  const error = await newClient().order(['bad.test'], http).catch(describeError)
-  expect(error).toContain(message)
-})
+])(
+  'AcmeClient: rejects an invalid response to the %s request (%#)',
+  async (resource, edit, message) => {
+    change(resource, edit)
+    const error = await newClient().order(['bad.test'], http).catch(describeError)
+    expect(error).toContain(message)
+  },
+)
 
 test('AcmeClient: reports a CA that is unreachable or has an untrusted certificate', async () => {
   const untrusting = newClient({ tls: new ClientTls({ rootCas: pebble.rootPem }) })

@@ -152,7 +152,9 @@ test('another node completes the order of a killed node, and a cluster restart d
   expect(pebble.orders.map(({ names }) => names)).toEqual([[HOST], ['later.piko.test']])
 })
 
-test('30-second certificates renew twice under load without a failed request', async ({ annotate }) => {
+test('30-second certificates renew twice under load without a failed request', async ({
+  annotate,
+}) => {
   const pebble = await Pebble.start({ lifetimeSeconds: 30 })
   // Pebble's window is the whole lifetime. This one gives renewals after a third of it.
   pebble.intercept = async (_, pass) => {

@@ -5,8 +5,8 @@ import { connect, createServer, type AddressInfo } from 'node:net'
 import { beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { SecretText } from '../../src/config/schema/secret-text.ts'
 import { ClientTls } from '../../src/net/tls/client-tls.ts'
-import { readResponse, words } from '../../src/server/features/acme/dns/dns-message.ts'
-import { dnsSolver } from '../../src/server/features/acme/dns/dns-solver.ts'
+import { readResponse, writeUint16s } from '../../src/server/features/acme/dns/dns-message.ts'
+import { createDnsSolver } from '../../src/server/features/acme/dns/dns-solver.ts'
 import { updateZone } from '../../src/server/features/acme/dns/update-zone.ts'
 import { AcmeClient } from '../../src/server/features/acme/protocol/acme-client.ts'
 import { newPrivateKey } from '../../src/server/features/acme/protocol/x509.ts'
@@ -47,12 +47,12 @@ const update = (changes: object, txt = {}) =>
 function order(pebble: Pebble, names: string[], config: object) {
   const tls = new ClientTls({ rootCas: readFileSync(pebble.directoryCa) })
   const client = new AcmeClient({ directory: pebble.directory, tls, accountKey: newPrivateKey() })
-  return client.order(names, dnsSolver({ hook: '', target: '', delayMs: 0, ...config }))
+  return client.order(names, createDnsSolver({ hook: '', target: '', delayMs: 0, ...config }))
 }
 
 const NAMES = ['*.example.test', 'example.test']
 
-test('dnsSolver: a hook validates a wildcard and its base domain, after the propagation delay', async () => {
+test('createDnsSolver: a hook validates a wildcard and its base domain, after the propagation delay', async () => {
   const pebble = await Pebble.start()
   const { chain } = await order(pebble, NAMES, { hook: pebble.hook, delayMs: 1_000 })
   expect(new X509Certificate(chain).checkHost('a.example.test')).toBe('*.example.test')
@@ -64,22 +64,25 @@ test('dnsSolver: a hook validates a wildcard and its base domain, after the prop
   )
 })
 
-test('dnsSolver: RFC 2136 updates validate a wildcard and its base domain, and the TXT records are removed', async () => {
+test('createDnsSolver: RFC 2136 updates validate a wildcard and its base domain, and the TXT records are removed', async () => {
   const pebble = await Pebble.start({ dnsServer: `127.0.0.1:${bind.port}` })
   const { chain } = await order(pebble, NAMES, { rfc2136: rfc2136() })
   expect(new X509Certificate(chain).checkHost('example.test')).toBe('example.test')
   expect(await bind.txt('_acme-challenge.example.test')).toEqual([])
 })
 
-test.each(KEY_ALGORITHMS)('updateZone: adds and removes individual TXT values with a %s key', async (keyAlgorithm) => {
-  const key = { keyName: keyAlgorithm, keyAlgorithm, zone: 'example.test' }
-  const name = `${keyAlgorithm}.example.test.`
-  for (const value of ['one', 'two', 'two'])
-    expect(await update(key, { name, value })).toBeUndefined()
-  expect(await bind.txt(name)).toEqual(['one', 'two'])
-  expect(await update(key, { name, action: 'cleanup' })).toBeUndefined()
-  expect(await bind.txt(name)).toEqual(['two'])
-})
+test.each(KEY_ALGORITHMS)(
+  'updateZone: adds and removes individual TXT values with a %s key',
+  async (keyAlgorithm) => {
+    const key = { keyName: keyAlgorithm, keyAlgorithm, zone: 'example.test' }
+    const name = `${keyAlgorithm}.example.test.`
+    for (const value of ['one', 'two', 'two'])
+      expect(await update(key, { name, value })).toBeUndefined()
+    expect(await bind.txt(name)).toEqual(['one', 'two'])
+    expect(await update(key, { name, action: 'cleanup' })).toBeUndefined()
+    expect(await bind.txt(name)).toEqual(['two'])
+  },
+)
 
 test('updateZone: follows a CNAME into another zone', async () => {
   expect(await update({}, { name: '_acme-challenge.alias.fixed.test.' })).toBeUndefined()
@@ -91,15 +94,18 @@ test.each([
   ['_acme-challenge.far', '_acme-challenge.far'],
   ['_acme-challenge.shop.far', '_acme-challenge.shop.far'],
   ['_acme-challenge.own.far', 'own'],
-])('updateZone: under a wildcard CNAME, the TXT record for %s is written at %s', async (from, to) => {
-  const name = `${from}.example.test.`
-  expect(await update({}, { name })).toBeUndefined()
-  expect(await bind.txt(`${to}.example.test`)).toEqual(['one'])
-  expect(await bind.txt('ns.example.test')).toEqual([])
-  expect(await update({}, { name, action: 'cleanup' })).toBeUndefined()
-})
+])(
+  'updateZone: under a wildcard CNAME, the TXT record for %s is written at %s',
+  async (from, to) => {
+    const name = `${from}.example.test.`
+    expect(await update({}, { name })).toBeUndefined()
+    expect(await bind.txt(`${to}.example.test`)).toEqual(['one'])
+    expect(await bind.txt('ns.example.test')).toEqual([])
+    expect(await update({}, { name, action: 'cleanup' })).toBeUndefined()
+  },
+)
 
-test('dnsSolver: writes the TXT records at the configured target name', async () => {
+test('createDnsSolver: writes the TXT records at the configured target name', async () => {
   const pebble = await Pebble.start({ dnsServer: `127.0.0.1:${bind.port}` })
   // With a zone, Piko asks for no alias.
   const config = { rfc2136: rfc2136({ zone: 'example.test' }), target: 'Own.example.test' }
@@ -114,11 +120,14 @@ test.each([
   [{}, { name: 'a.fixed.test.' }, 'REFUSED for the zone fixed.test.'],
   [{}, { name: 'a.other.test.' }, 'no zone for a.other.test.'],
   [{ zone: 'example.test' }, { name: 'a.other.test.' }, 'NOTZONE'],
-])('updateZone: explains why an update was rejected, without leaking the secret (%#)', async (changes, txt, message) => {
-  const error = await update(changes, txt)
-  expect(error).toContain(message)
-  expect(error).not.toContain(bind.secret)
-})
+])(
+  'updateZone: explains why an update was rejected, without leaking the secret (%#)',
+  async (changes, txt, message) => {
+    const error = await update(changes, txt)
+    expect(error).toContain(message)
+    expect(error).not.toContain(bind.secret)
+  },
+)
 
 test('updateZone: reports clock skew as BADTIME', async () => {
   vi.useFakeTimers({ toFake: ['Date'], now: Date.now() - 3_600_000 })
@@ -133,7 +142,7 @@ async function relayed(edit: (response: Buffer) => Buffer) {
     client.on('error', () => {}).pipe(server)
     server.once('data', (framed: Buffer) => {
       const response = edit(framed.subarray(2))
-      client.end(Buffer.concat([words(response.length), response]))
+      client.end(Buffer.concat([writeUint16s(response.length), response]))
       server.destroy()
     })
   })

@@ -161,7 +161,7 @@ test('a failed challenge falls back to another challenge type', async () => {
   const flags = [...flagsOf(pebble), `--proxy.redirect-addr=127.0.0.1:${pebble.httpPort}`]
   const node = await startMember('n1', [...flags, '--proxy.public-url=https://piko.test'])
   await shows(node, 'piko.test', { state: 'valid' })
-  const types = node.log.fieldsOf('ordering certificate').map(({ challenge }) => challenge)
+  const types = node.log.injectHeaders('ordering certificate').map(({ challenge }) => challenge)
   expect(types).toEqual(['tls-alpn-01', 'http-01'])
 })
 
@@ -184,7 +184,7 @@ test('HTTP-01 succeeds through a redirect to an HTTPS port that has no certifica
   await shows(node, 'piko.test', { state: 'valid' })
   expect(await visit(node, pebble, 'piko.test')).toBe(401)
   expect(pebble.requests.map(({ payload }) => payload?.profile)).toContain('default')
-  expect(node.log.count('the authority does not offer acme.preferred_chain')).toBe(1)
+  expect(node.log.count('the CA does not offer acme.preferred_chain')).toBe(1)
 })
 
 test('a stored account without a URL is kept, and its URL is filled in', async () => {
@@ -242,7 +242,9 @@ test("a node that has not synced the cluster's records orders no certificate", a
     '--cluster.join-timeout=1s',
     '--cluster.abort-if-join-fails=false',
   ])
-  await node.log.logged('orders of certificates wait for the other nodes')
+  await node.log.logged(
+    'certificate orders are paused until the other nodes are reachable and synced',
+  )
   await shows(node, WILDCARD, { state: 'pending' })
   expect(pebble.requests).toEqual([])
 })

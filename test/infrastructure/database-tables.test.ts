@@ -39,7 +39,7 @@ async function load(url: string, secrets = 'a', logger = new RecordingLogger()) 
   const node = new FakeCluster().add(`n${nodeCount++}`, { database, timers, logger })
   await node.load()
   node.start()
-  void node.settle()
+  void node.finishStartup()
   return node
 }
 
@@ -89,7 +89,7 @@ test('the tables stay usable across a cluster secret rotation, and another clust
 test('when several clusters start on the same empty database, exactly one claims it', async () => {
   const { url } = await startPostgres()
   const nodes = await Promise.all(Array.from('abcd', async (secret) => load(url, secret)))
-  expect(nodes.filter((node) => node.readings().isDatabaseUp)).toHaveLength(1)
+  expect(nodes.filter((node) => node.getStats().isDatabaseUp)).toHaveLength(1)
 })
 
 test('a node warns when an unknown node with the same secret writes to the tables', async () => {
@@ -107,7 +107,7 @@ test('a node whose tables belong to another cluster stays unready, and logs how 
   await (await startMember('n1', flags('a'))).stop()
   const { log } = beginServer(flags('b'))
   await log.entry('waiting for the database, or for a node that serves', () => true)
-  expect(log.fieldsOf('database not available; retrying')).toMatchObject([
+  expect(log.injectHeaders('database not available; retrying')).toMatchObject([
     { remedy: expect.stringContaining('previous_secrets') },
   ])
   await startMember('n2', [...flags('c'), `--cluster.previous-secrets=${'a'.repeat(32)}`])
@@ -238,7 +238,7 @@ test('a node never deadlocks with a restore that drops the tables in one transac
   const postgres = await startPostgres()
   const database = new Database(new SecretText(postgres.url))
   onTestFinished(() => database.close())
-  await database.inspect()
+  await database.ensureTables()
   const table = new RecordTable(database)
   const dump = await postgres.tool('pg_dump', '--clean', postgres.url)
   const order = [...new Set(dump.match(/(?<=public\.)piko_[a-z]+(?=;)/g))]
@@ -247,9 +247,9 @@ test('a node never deadlocks with a restore that drops the tables in one transac
   await restore.connect()
   onTestFinished(async () => restore.end())
   for (const [name, work] of Object.entries({
-    read: async () => table.changes(NO_CURSOR, () => undefined),
+    read: async () => table.readChanges(NO_CURSOR, () => undefined),
     write: async () => table.put([{ kind: 'block', key: 'orders' }], NO_CURSOR),
-    history: async () => table.filledSince(0, NO_CURSOR),
+    history: async () => table.markPopulatedSince(0, NO_CURSOR),
     probe: async () => table.probe(),
   })) {
     for (let locked = 1; locked < order.length; locked++) {

@@ -59,7 +59,7 @@ test('while the database is down, writes get 503, and a new node loads records f
 
   const alone = beginServer(flags)
   await alone.log.entry('waiting for the database, or for a node that serves', () => true)
-  expect(alone.log.fieldsOf('node started')).toEqual([])
+  expect(alone.log.injectHeaders('node started')).toEqual([])
   await postgres.start()
   expect(await api({ addresses: await alone.started }, '/tokens/revocations')).toMatchObject(
     ONE_REVOCATION,
@@ -67,7 +67,7 @@ test('while the database is down, writes get 503, and a new node loads records f
   await eventually(async () => {
     expect(await api(n2, '/tokens/revoke', { jti: 'b' })).toMatchObject({ status: 200 })
   })
-  expect(JSON.stringify(n1.log.fieldsOf('database not available; retrying'))).not.toContain(
+  expect(JSON.stringify(n1.log.injectHeaders('database not available; retrying'))).not.toContain(
     'ssword',
   )
 })

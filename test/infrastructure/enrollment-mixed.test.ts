@@ -33,7 +33,7 @@ test('a 0.3.0 node in the cluster blocks agent changes, and a removal made on it
   const change = async (i) => api.call('changeAgent', { ...PUMP, body: { listen: [`p${i}`] } })
 
   const old = await startOld(joining)
-  await node.log.logged('node told its address', 2)
+  await node.log.logged('node advertised an address', 2)
   const url = `http://127.0.0.1:${old.upstream.port}`
   expect(await outcomeOf(enrollAt(url, 'pump-1', await makeJoinKey(node)))).toBe('enrolled')
   const tooOld = { status: 409, body: { error: expect.stringContaining('n2 is too old') } }

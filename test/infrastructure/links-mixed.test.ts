@@ -23,22 +23,25 @@ async function handshake({ port }, path, headers) {
   }).finally(() => socket.terminate())
 }
 
-test.each(releases())("$version rejects a share link's token as a bearer token on every port", async ({ commit }) => {
-  const build = await Build.of(commit)
-  onTestFinished(() => build.remove())
-  const key = makeSigningKey('HS256')
-  const flags = PORTS.map((port) => `--${port}.auth.hmac-secret-key=${key.verifier}`)
-  const { proxy, upstream, admin } = await startNodeProcess('n1', flags, build.program)
-  const statuses = async (token) => {
-    const headers = { authorization: `Bearer ${token}` }
-    return [
-      (await send(proxy, { headers: { ...headers, 'x-piko-endpoint': 'shop' } })).status,
-      await handshake(proxy, '/_piko/v1/tcp/shop', headers),
-      await handshake(upstream, '/piko/v1/upstream/shop', headers),
-      (await send(admin, { path: '/status/cluster/nodes', headers })).status,
-    ]
-  }
-  const ordinary = await signToken(key, { piko: { endpoints: ['shop'], admin: 'read' } })
-  expect(await statuses(await linkToken(key, 'shop.piko.test'))).toEqual([401, 401, 401, 401])
-  expect(await statuses(ordinary)).toEqual([502, 502, 101, 200])
-})
+test.each(releases())(
+  "$version rejects a share link's token as a bearer token on every port",
+  async ({ commit }) => {
+    const build = await Build.of(commit)
+    onTestFinished(() => build.remove())
+    const key = makeSigningKey('HS256')
+    const flags = PORTS.map((port) => `--${port}.auth.hmac-secret-key=${key.verifier}`)
+    const { proxy, upstream, admin } = await startNodeProcess('n1', flags, build.program)
+    const statuses = async (token) => {
+      const headers = { authorization: `Bearer ${token}` }
+      return [
+        (await send(proxy, { headers: { ...headers, 'x-piko-endpoint': 'shop' } })).status,
+        await handshake(proxy, '/_piko/v1/tcp/shop', headers),
+        await handshake(upstream, '/piko/v1/upstream/shop', headers),
+        (await send(admin, { path: '/status/cluster/nodes', headers })).status,
+      ]
+    }
+    const ordinary = await signToken(key, { piko: { endpoints: ['shop'], admin: 'read' } })
+    expect(await statuses(await linkToken(key, 'shop.piko.test'))).toEqual([401, 401, 401, 401])
+    expect(await statuses(ordinary)).toEqual([502, 502, 101, 200])
+  },
+)

@@ -69,27 +69,31 @@ test.each([
     '10.9.0.1',
     { flags: () => ['--workers=2'], under: READ_ONLY },
   ],
-])('nodes relay requests on this pod network: %s', { timeout: 120_000 }, async (_name, addresses, advertised, how) => {
-  const { flags = () => [], under = [] } = how
-  const network = new HostPair(addresses, 'piko-nodes')
-  onTestFinished(() => network.remove())
-  const run = (host, args) => new RunningProgram(args, {}, [...network.runOn(host), ...under])
-  const server = [BUNDLE, 'server', `--config.path=${chartConfig()}`]
-  const nodes = network.hosts.map((host, index) =>
-    run(host, [...server, `--cluster.node-id=n${index}`, ...flags(host.address)]),
-  )
-  await Promise.all(nodes.map(async (node) => node.line(/"msg":"node started"/)))
-  const [owner, edge] = network.hosts
-  // The service is the admin port of the owner.
-  const agent = run(owner, [BUNDLE, 'agent', 'http', 'e', '127.0.0.1:8002'])
-  await agent.line(/"msg":"connected"/)
-  const get = async (target) => curlOn(edge, '-Hx-piko-endpoint: e', `http://127.0.0.1:${target}`)
-  const relayed = await eventually(async () => {
-    const response = await get('8000/health')
-    expect(response.body).not.toContain('no available upstreams')
-    return response
-  })
-  const forwarded = await get('8002/health?forward=n0')
-  const { proxy_addr: address } = JSON.parse((await get('8002/status/cluster/nodes/n0')).body)
-  expect([relayed.status, forwarded.status, address]).toEqual([200, 200, `${advertised}:8000`])
-})
+])(
+  'nodes relay requests on this pod network: %s',
+  { timeout: 120_000 },
+  async (_name, addresses, advertised, how) => {
+    const { flags = () => [], under = [] } = how
+    const network = new HostPair(addresses, 'piko-nodes')
+    onTestFinished(() => network.remove())
+    const run = (host, args) => new RunningProgram(args, {}, [...network.runOn(host), ...under])
+    const server = [BUNDLE, 'server', `--config.path=${chartConfig()}`]
+    const nodes = network.hosts.map((host, index) =>
+      run(host, [...server, `--cluster.node-id=n${index}`, ...flags(host.address)]),
+    )
+    await Promise.all(nodes.map(async (node) => node.line(/"msg":"node started"/)))
+    const [owner, edge] = network.hosts
+    // The service is the admin port of the owner.
+    const agent = run(owner, [BUNDLE, 'agent', 'http', 'e', '127.0.0.1:8002'])
+    await agent.line(/"msg":"connected"/)
+    const get = async (target) => curlOn(edge, '-Hx-piko-endpoint: e', `http://127.0.0.1:${target}`)
+    const relayed = await eventually(async () => {
+      const response = await get('8000/health')
+      expect(response.body).not.toContain('no available upstreams')
+      return response
+    })
+    const forwarded = await get('8002/health?forward=n0')
+    const { proxy_addr: address } = JSON.parse((await get('8002/status/cluster/nodes/n0')).body)
+    expect([relayed.status, forwarded.status, address]).toEqual([200, 200, `${advertised}:8000`])
+  },
+)

@@ -6,7 +6,7 @@ import { Database } from '../../src/server/database/database.ts'
 import { SYSTEM_TIMERS } from '../../src/net/loop/timers.ts'
 import { defineRecordKind } from '../../src/server/records/record-kind.ts'
 import type { RecordStore } from '../../src/server/records/record-store.ts'
-import { shaped } from '../../src/std/shape.ts'
+import { shapeValidator } from '../../src/std/shape.ts'
 import {
   startPooler,
   startPostgres,
@@ -21,7 +21,11 @@ import { DAY_MS } from '../../src/std/duration.ts'
 
 /** What every backend of records promises, and what PostgreSQL adds. */
 
-const COUNTER = defineRecordKind({ name: 'counter', parse: shaped({ n: 'integer' }), budget: 3 })
+const COUNTER = defineRecordKind({
+  name: 'counter',
+  parse: shapeValidator({ n: 'integer' }),
+  budget: 3,
+})
 const kinds = [TENANT, BLOCK, COUNTER]
 
 /** Real time, ten times as fast between rounds. */
@@ -251,15 +255,18 @@ describe('PostgreSQL without reachable peers', () => {
   test.each([
     ['a damaged row', `UPDATE piko_records SET record = '{"secret'`, /revision 2 is damaged/],
     ['a newer format', 'UPDATE piko_format SET format = 99', /have format 99, and this release/],
-  ])('a node treats a database with %s as down, and reports the reason', async (_, damage, reason) => {
-    const postgres = await startPostgres()
-    const first = await startAlone(postgres.url)
-    await first.put(BLOCK, 'orders', {})
-    await first.close()
-    await postgres.query(damage)
-    const node = new FakeCluster().add('n', { database: databaseAt(postgres.url) })
-    await node.load()
-    expect(node.readings().isDatabaseUp).toBe(false)
-    await expect(node.put(BLOCK, 'users', {})).rejects.toThrow(reason)
-  })
+  ])(
+    'a node treats a database with %s as down, and reports the reason',
+    async (_, damage, reason) => {
+      const postgres = await startPostgres()
+      const first = await startAlone(postgres.url)
+      await first.put(BLOCK, 'orders', {})
+      await first.close()
+      await postgres.query(damage)
+      const node = new FakeCluster().add('n', { database: databaseAt(postgres.url) })
+      await node.load()
+      expect(node.getStats().isDatabaseUp).toBe(false)
+      await expect(node.put(BLOCK, 'users', {})).rejects.toThrow(reason)
+    },
+  )
 })

@@ -1,7 +1,7 @@
 import { mkdirSync, rmSync, symlinkSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { buildImage } from '../../scripts/release/image.ts'
-import { outputOf, packageVersion, runScript } from '../../scripts/release/tools.ts'
+import { captureOutput, readPackageVersion, runScript } from '../../scripts/release/tools.ts'
 import { releases } from '../releases/releases.ts'
 
 /**
@@ -11,15 +11,15 @@ import { releases } from '../releases/releases.ts'
 const folder = process.argv[2]
 
 await runScript(() => {
-  const { version, commit } = releases().findLast((it) => it.version !== packageVersion())
+  const { version, commit } = releases().findLast((it) => it.version !== readPackageVersion())
   const [previous, out, work] = ['previous', 'images', 'roots'].map((name) => join(folder, name))
   for (const path of [previous, out, work]) mkdirSync(path)
-  outputOf('git', ['archive', '--output', `${previous}.tar`, commit])
-  outputOf('tar', ['-xf', `${previous}.tar`], previous)
+  captureOutput('git', ['archive', '--output', `${previous}.tar`, commit])
+  captureOutput('tar', ['-xf', `${previous}.tar`], previous)
   symlinkSync(resolve('node_modules'), join(previous, 'node_modules'))
-  outputOf('npm', ['run', '--silent', 'build'], previous)
+  captureOutput('npm', ['run', '--silent', 'build'], previous)
   const about = { work, out, architectures: [process.arch === 'arm64' ? 'arm64' : 'x64'] } as const
   buildImage({ ...about, version, bundle: join(previous, 'build/piko.cjs') })
-  buildImage({ ...about, version: packageVersion(), bundle: 'build/piko.cjs' })
+  buildImage({ ...about, version: readPackageVersion(), bundle: 'build/piko.cjs' })
   rmSync(work, { recursive: true })
 })

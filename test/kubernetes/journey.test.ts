@@ -8,7 +8,7 @@ import { text } from 'node:stream/consumers'
 import { expect, onTestFailed, onTestFinished, test } from 'vitest'
 import { parse } from 'yaml'
 import { ALERT_FILES } from '../../scripts/docs/monitoring-files.ts'
-import { packageVersion } from '../../scripts/release/tools.ts'
+import { readPackageVersion } from '../../scripts/release/tools.ts'
 import { Pebble } from '../support/pebble.ts'
 import { Prometheus } from '../support/prometheus.ts'
 import { skipTestsIf } from '../support/skip-tests-if.ts'
@@ -174,95 +174,103 @@ async function expectOwnLabels(shell: OperatorShell): Promise<void> {
   expect(names.filter((name) => name.startsWith('exported_'))).toEqual([])
 }
 
-test('a cluster installed by following the guide keeps serving through rollouts and pod deletions', JOURNEY, async () => {
-  const shell = await newShell()
-  const ports = { httpPort: 80, tlsPort: 443 }
-  const pebble = await Pebble.start({ address: NODE, dnsServer: `${DNS}:53`, ...ports })
-  const connect = { tls: { root_cas: '/etc/pebble/ca.pem' } }
-  shell.values['piko.yaml'] = internetValues(pebble)
-  shell.values['shop.yaml'] = [AGENT_CPU]
-  shell.values['acme.yaml'] = [AGENT_CPU, { config: { connect }, ...trusting(pebble.rootFile) }]
-  await shell.apply(POD_MONITOR_KIND)
+test(
+  'a cluster installed by following the guide keeps serving through rollouts and pod deletions',
+  JOURNEY,
+  async () => {
+    const shell = await newShell()
+    const ports = { httpPort: 80, tlsPort: 443 }
+    const pebble = await Pebble.start({ address: NODE, dnsServer: `${DNS}:53`, ...ports })
+    const connect = { tls: { root_cas: '/etc/pebble/ca.pem' } }
+    shell.values['piko.yaml'] = internetValues(pebble)
+    shell.values['shop.yaml'] = [AGENT_CPU]
+    shell.values['acme.yaml'] = [AGENT_CPU, { config: { connect }, ...trusting(pebble.rootFile) }]
+    await shell.apply(POD_MONITOR_KIND)
 
-  await shell.follow('Make keys')
-  await shell.follow('Install the nodes')
-  // What the controller of a cloud does for a LoadBalancer.
-  const balancer = JSON.stringify({ status: { loadBalancer: { ingress: [{ ip: BALANCER }] } } })
-  await shell.run(
-    `kubectl --namespace piko patch service piko-proxy --subresource status --patch '${balancer}'`,
-  )
-  await shell.follow('Make the first admin token')
-  for (const heading of ['Run agents', 'Enroll agents', 'Monitor']) await shell.follow(heading)
+    await shell.follow('Make keys')
+    await shell.follow('Install the nodes')
+    // What the controller of a cloud does for a LoadBalancer.
+    const balancer = JSON.stringify({ status: { loadBalancer: { ingress: [{ ip: BALANCER }] } } })
+    await shell.run(
+      `kubectl --namespace piko patch service piko-proxy --subresource status --patch '${balancer}'`,
+    )
+    await shell.follow('Make the first admin token')
+    for (const heading of ['Run agents', 'Enroll agents', 'Monitor']) await shell.follow(heading)
 
-  const options = { headers: await clientHeaders(shell), ca: pebble.rootPem }
-  const clients = ['shop', 'acme-orders'].flatMap((endpoint) =>
-    [true, false].map((keepAlive) => {
-      const agent = new https.Agent({ keepAlive })
-      return () => post(`https://${endpoint}.piko.example.com`, { ...options, agent })
-    }),
-  )
-  for (const client of clients) await expect.poll(client, SLOWLY).toBe('200 https')
-  expect(await post('https://shop.piko.example.com', { ca: pebble.rootPem })).toMatch(/^401 /)
-  expect(pebble.orderCount('*.piko.example.com')).toBeGreaterThan(0)
-  await expectOwnLabels(shell)
+    const options = { headers: await clientHeaders(shell), ca: pebble.rootPem }
+    const clients = ['shop', 'acme-orders'].flatMap((endpoint) =>
+      [true, false].map((keepAlive) => {
+        const agent = new https.Agent({ keepAlive })
+        return () => post(`https://${endpoint}.piko.example.com`, { ...options, agent })
+      }),
+    )
+    for (const client of clients) await expect.poll(client, SLOWLY).toBe('200 https')
+    expect(await post('https://shop.piko.example.com', { ca: pebble.rootPem })).toMatch(/^401 /)
+    expect(pebble.orderCount('*.piko.example.com')).toBeGreaterThan(0)
+    await expectOwnLabels(shell)
 
-  // From here on, the agents have only the identities on their volumes.
-  await shell.run('kubectl --namespace acme delete secret join-key')
-  const all = ['piko', 'shop', 'acme']
-  await underLoad(clients, ['a roll of nodes and agents', () => roll(shell, all)])
-  await underLoad(clients, ['the deletion of each pod', () => deleteEachPod(shell, all)])
+    // From here on, the agents have only the identities on their volumes.
+    await shell.run('kubectl --namespace acme delete secret join-key')
+    const all = ['piko', 'shop', 'acme']
+    await underLoad(clients, ['a roll of nodes and agents', () => roll(shell, all)])
+    await underLoad(clients, ['the deletion of each pod', () => deleteEachPod(shell, all)])
 
-  await shell.endJobs()
-  await shell.follow('Make the first admin token')
-  const agents = await shell.run('piko status agents --output table')
-  expect(agents.match(/^acme-\d .*\bonline\b/gm)).toHaveLength(2)
-  expect(await shell.run('piko status agents --search duplicated')).not.toContain('acme')
-})
+    await shell.endJobs()
+    await shell.follow('Make the first admin token')
+    const agents = await shell.run('piko status agents --output table')
+    expect(agents.match(/^acme-\d .*\bonline\b/gm)).toHaveLength(2)
+    expect(await shell.run('piko status agents --search duplicated')).not.toContain('acme')
+  },
+)
 
-test('releases of the previous charts upgrade in place, and can then scale down to a single node', JOURNEY, async () => {
-  const shell = await newShell()
-  shell.useCharts(join(CLUSTER, 'previous'))
-  shell.values['shop.yaml'] = [AGENT_CPU]
-  await shell.follow('Make keys')
-  // The test pod of 0.3.0 names no resources, so the quota refuses it.
-  await shell.follow('Install the nodes').catch((error) => expect(error.message).toMatch(/quota/))
-  await shell.follow('Make the first admin token')
-  await shell.follow('Run agents')
-  await shell.run('piko admin block blocked')
-  const headers = { ...(await clientHeaders(shell)), 'x-piko-endpoint': 'shop' }
-  const clients = [true, false].map((keepAlive) => {
-    const agent = new http.Agent({ keepAlive })
-    return () => post('http://piko-proxy.piko.svc.cluster.local:8000', { headers, agent })
-  })
-  for (const client of clients) await expect.poll(client, SLOWLY).toBe('200 http')
+test(
+  'releases of the previous charts upgrade in place, and can then scale down to a single node',
+  JOURNEY,
+  async () => {
+    const shell = await newShell()
+    shell.useCharts(join(CLUSTER, 'previous'))
+    shell.values['shop.yaml'] = [AGENT_CPU]
+    await shell.follow('Make keys')
+    // The test pod of 0.3.0 names no resources, so the quota refuses it.
+    await shell.follow('Install the nodes').catch((error) => expect(error.message).toMatch(/quota/))
+    await shell.follow('Make the first admin token')
+    await shell.follow('Run agents')
+    await shell.run('piko admin block blocked')
+    const headers = { ...(await clientHeaders(shell)), 'x-piko-endpoint': 'shop' }
+    const clients = [true, false].map((keepAlive) => {
+      const agent = new http.Agent({ keepAlive })
+      return () => post('http://piko-proxy.piko.svc.cluster.local:8000', { headers, agent })
+    })
+    for (const client of clients) await expect.poll(client, SLOWLY).toBe('200 http')
 
-  shell.useCharts('.')
-  const upgrade = async (release: string, chart: string, flags = '') => {
-    const helm = `helm upgrade ${release} deploy/helm/${chart} --namespace ${release}`
-    await shell.run(`${helm} --reuse-values ${flags}`)
-    await settled(shell, release)
-  }
-  const upgradeBoth = async () => {
-    await upgrade('shop', 'piko-agent')
-    await upgrade('piko', 'piko')
-  }
-  await underLoad(clients, ['an upgrade of both charts', upgradeBoth])
-  const pods = await shell.get('pods --all-namespaces')
-  expect(pods.map(({ spec }) => spec.containers[0].image)).toEqual(
-    pods.map(() => `registry.example.com/piko:${packageVersion()}`),
-  )
-  await shell.run('helm test piko --namespace piko')
+    shell.useCharts('.')
+    const upgrade = async (release: string, chart: string, flags = '') => {
+      const helm = `helm upgrade ${release} deploy/helm/${chart} --namespace ${release}`
+      await shell.run(`${helm} --reuse-values ${flags}`)
+      await settled(shell, release)
+    }
+    const upgradeBoth = async () => {
+      await upgrade('shop', 'piko-agent')
+      await upgrade('piko', 'piko')
+    }
+    await underLoad(clients, ['an upgrade of both charts', upgradeBoth])
+    const pods = await shell.get('pods --all-namespaces')
+    expect(pods.map(({ spec }) => spec.containers[0].image)).toEqual(
+      pods.map(() => `registry.example.com/piko:${readPackageVersion()}`),
+    )
+    await shell.run('helm test piko --namespace piko')
 
-  const first = 'kubectl --namespace piko get pod piko-0 --output jsonpath={.metadata.uid}'
-  const kept = await shell.run(first)
-  await upgrade('piko', 'piko', '--set replicaCount=1')
-  expect(await shell.run(first)).toBe(kept)
-  await deleteEachPod(shell, ['piko'])
-  const log = await shell.run('kubectl --namespace piko logs piko-0')
-  // A node says this after a second, and again every 10 s for as long as it waits.
-  expect(log).not.toMatch(/(waiting for the nodes to join[^]*){2}/)
-  for (const client of clients) await expect.poll(client, SLOWLY).toBe('200 http')
-  await shell.endJobs()
-  await shell.follow('Make the first admin token')
-  expect(await shell.run('piko status blocks')).toContain('blocked')
-})
+    const first = 'kubectl --namespace piko get pod piko-0 --output jsonpath={.metadata.uid}'
+    const kept = await shell.run(first)
+    await upgrade('piko', 'piko', '--set replicaCount=1')
+    expect(await shell.run(first)).toBe(kept)
+    await deleteEachPod(shell, ['piko'])
+    const log = await shell.run('kubectl --namespace piko logs piko-0')
+    // A node says this after a second, and again every 10 s for as long as it waits.
+    expect(log).not.toMatch(/(waiting for the nodes to join[^]*){2}/)
+    for (const client of clients) await expect.poll(client, SLOWLY).toBe('200 http')
+    await shell.endJobs()
+    await shell.follow('Make the first admin token')
+    expect(await shell.run('piko status blocks')).toContain('blocked')
+  },
+)

@@ -71,7 +71,7 @@ export async function startGuideNode(
     `--cluster.gossip.bind-addr=127.0.0.1:${ports.gossip}`,
     '--shutdown.delay=0',
   )
-  await node.logged('node started')
+  await node.waitForMessage('node started')
   for (const [endpoint, port] of Object.entries(services)) {
     startPiko(
       'agent',
@@ -81,7 +81,7 @@ export async function startGuideNode(
       `--connect.url=http://127.0.0.1:${ports.upstream}`,
     )
   }
-  await node.logged('upstream connected', Object.keys(services).length)
+  await node.waitForMessage('upstream connected', Object.keys(services).length)
   return { node, ports }
 }
 

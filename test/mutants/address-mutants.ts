@@ -5,7 +5,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'client-chooses-address',
     file: 'src/server/access/client-address.ts',
-    search: 'comma >= 0 && this.includes(named)',
+    search: 'comma >= 0 && this.includes(entryAddress)',
     replace: 'comma >= 0',
     why: 'A client that reaches the inner proxy directly chooses its address.',
     tests: ['src/server/access/client-address.test.ts'],
@@ -13,16 +13,16 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'hops-not-counted',
     file: 'src/server/access/client-address.ts',
-    search: 'hop > this.hops ? undefined : addressIn(entry)',
-    replace: 'addressIn(entry)',
+    search: 'hop > this.hops ? undefined : parseEntryAddress(entry)',
+    replace: 'parseEntryAddress(entry)',
     why: 'A client inside a trusted range chooses its address.',
     tests: ['src/server/access/client-address.test.ts'],
   },
   {
     name: 'stranger-names-client',
     file: 'src/server/access/client-address.ts',
-    search: 'isProxy ? forwardedFor(fields) : undefined',
-    replace: 'forwardedFor(fields)',
+    search: 'isProxy ? joinForwardedFor(headers) : undefined',
+    replace: 'joinForwardedFor(headers)',
     why: 'Any client chooses its address by X-Forwarded-For.',
     tests: ['src/server/access/client-address.test.ts'],
   },
@@ -37,8 +37,8 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'address-never-in-doubt',
     file: 'src/server/access/client-address.ts',
-    search: 'isDoubtful = true',
-    replace: 'isDoubtful = false',
+    search: 'isAddressUnverified = true',
+    replace: 'isAddressUnverified = false',
     why: 'Behind two proxies, a rule for the private network admits the Internet.',
     tests: ['src/server/access/client-address.test.ts'],
   },
@@ -61,7 +61,7 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'named-client-never-banned',
     file: 'src/server/limits/port-guard.ts',
-    search: 'namedAddress === address ? 0 : bans.leftMs(namedAddress)',
+    search: 'clientIp === address ? 0 : bans.remainingMs(clientIp)',
     replace: '0',
     why: 'A client behind a proxy guesses tokens and passwords without end.',
     tests: ['test/system/access/client-address.test.ts'],
@@ -76,11 +76,11 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'written-rule-leaves-gossip-open',
-    file: 'src/server/node/exposure-watch.ts',
-    search: 'parts.accessRules.watch(() => this.review())',
+    file: 'src/server/node/exposure-monitor.ts',
+    search: 'deps.accessRules.watch(() => this.reevaluate())',
     replace: '',
     why: 'A host that joins relays past a rule that the API made.',
-    tests: ['test/system/cluster/gossip-door.test.ts'],
+    tests: ['test/system/cluster/gossip-port-access.test.ts'],
   },
   {
     name: 'closed-gossip-keeps-sessions',
@@ -88,6 +88,6 @@ export const ADDRESS_MUTANTS: readonly Mutant[] = [
     search: 'if (isClosed) for (const socket of this.sockets) socket.destroy()',
     replace: '',
     why: 'A host that connected earlier relays past a new rule.',
-    tests: ['test/system/cluster/gossip-door.test.ts'],
+    tests: ['test/system/cluster/gossip-port-access.test.ts'],
   },
 ]

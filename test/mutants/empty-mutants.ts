@@ -5,7 +5,7 @@ export const EMPTY_MUTANTS: readonly Mutant[] = [
   {
     name: 'empty-flag-accepted',
     file: 'src/config/read/empty-values.ts',
-    search: 'flags.filter(({ text }) => NO_MEMBERS.test(text))',
+    search: 'flags.filter(({ text }) => EMPTY_LIST_PATTERN.test(text))',
     replace: "flags.filter(({ text }) => text === '')",
     why: 'A rule with --networks , admits every address.',
     tests: ['test/empty-values.test.ts'],
@@ -28,7 +28,7 @@ export const EMPTY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'api-takes-blank-restriction',
-    file: 'src/server/admin/api/value-error.ts',
+    file: 'src/server/admin/api/validate-value.ts',
     search: "value.trim() === ''",
     replace: 'false',
     why: 'A revocation with an empty tenant hits all tenants.',
@@ -37,16 +37,16 @@ export const EMPTY_MUTANTS: readonly Mutant[] = [
   {
     name: 'invalid-rule-closes-nothing',
     file: 'src/server/features/access/rule-records.ts',
-    search: '[written, ...meant]',
-    replace: '[written]',
+    search: '[literal, ...intended]',
+    replace: '[literal]',
     why: 'A stored rule for a list of endpoints leaves them open.',
     tests: ['src/server/features/access/rule-records.test.ts'],
   },
   {
     name: 'invalid-rule-opens-its-own-id',
     file: 'src/server/features/access/rule-records.ts',
-    search: '[written, ...meant]',
-    replace: 'meant',
+    search: '[literal, ...intended]',
+    replace: 'intended',
     why: 'An endpoint with a comma in its id loses its stored rule.',
     tests: ['src/server/features/access/rule-records.test.ts'],
   },

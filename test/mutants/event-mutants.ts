@@ -15,8 +15,8 @@ export const EVENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'peers-not-compared',
     file: 'src/server/rpc/peer-lists.ts',
-    search: 'if (id === compared) peer.reading ??= this.compare(id, peer).then(ended, ended)',
-    replace: '',
+    search: 'if (id === comparedId)',
+    replace: 'if (false)',
     why: 'The last event of a node that died stays with the nodes that it reached.',
     tests: [SIM],
   },
@@ -39,23 +39,25 @@ export const EVENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'settled-at-failure',
     file: 'src/server/features/webhooks/webhook-queue.ts',
-    search: 'const askedMs = Math.min(outcome.retryAfterMs, OFFERED_MS)',
-    replace: 'const askedMs = 0\n      this.host.settled(event)',
+    search: 'const requestedDelayMs = Math.min(outcome.retryAfterMs, DELIVERY_TTL_MS)',
+    replace: 'const requestedDelayMs = 0\n      this.host.settled(event)',
     why: 'Other nodes forget an event that failed, and it ends with its sender.',
     tests: [SIM],
   },
   {
     name: 'missed-events-aged-by-date',
     file: 'src/server/features/webhooks/webhook-queue.ts',
-    search: '({ event, lane: this.laneOf(event), heardMs: nowMs }))',
-    replace: '({ event, lane: this.laneOf(event), heardMs: nowMs - Date.now() + event.timeMs }))',
+    search: '({ event, lane: this.getOrCreateLane(event), receivedMs: nowMs }))',
+    replace:
+      '({ event, lane: this.getOrCreateLane(event), receivedMs: ' +
+      'nowMs - Date.now() + event.timeMs }))',
     why: 'One start with a clock that is ahead erases the waiting events on all nodes.',
     tests: ['src/server/features/webhooks/webhook-queue.test.ts'],
   },
   {
     name: 'late-events-not-sorted',
     file: 'src/server/features/webhooks/webhook-queue.ts',
-    search: 'if (lane.isMixed) sortLane(lane)',
+    search: 'if (lane.needsSort) sortLane(lane)',
     replace: '',
     why: 'A receiver gets `offline` before the `online` that came first.',
     tests: [SIM],

@@ -13,7 +13,7 @@ export const FEATURE_MUTANTS: readonly Mutant[] = [
   {
     name: 'one-caller-takes-all-look-ups',
     file: 'src/agent/network/name-resolver.ts',
-    search: 'share.threads >= LOOKUPS_MAX - this.running.size',
+    search: 'usage.threads >= LOOKUPS_MAX - this.running.size',
     replace: 'this.running.size >= LOOKUPS_MAX',
     why: 'The hanging names of one caller delay the good names of all others.',
     tests: ['src/agent/network/name-resolver.test.ts'],
@@ -21,7 +21,7 @@ export const FEATURE_MUTANTS: readonly Mutant[] = [
   {
     name: 'wanted-look-ups-ended',
     file: 'src/agent/network/name-resolver.ts',
-    search: 'if (abandoned < this.running.size) return this.sweepSoon()',
+    search: 'if (abandoned < this.running.size) return this.scheduleSweep()',
     replace: '',
     why: 'A client that leaves ends the look-ups of others.',
     tests: ['src/agent/network/name-resolver.test.ts'],
@@ -29,7 +29,7 @@ export const FEATURE_MUTANTS: readonly Mutant[] = [
   {
     name: 'lost-connection-stops-worker',
     file: 'src/server/workers/worker-pool.ts',
-    search: 'void this.dispatch.recover(worker.taker)',
+    search: 'void this.dispatcher.recover(worker.receiver)',
     replace: '',
     why: 'A worker that once had no descriptor for a connection never gets another one.',
     tests: ['src/server/workers/worker-pool.test.ts'],
@@ -45,7 +45,7 @@ export const FEATURE_MUTANTS: readonly Mutant[] = [
   {
     name: 'refusal-pauses-webhook',
     file: 'src/server/features/webhooks/webhook-queue.ts',
-    search: "if (outcome.kind === 'failed') this.slowDown(",
+    search: "if (outcome.kind === 'failed')\n        this.slowDown(",
     replace: 'this.slowDown(',
     why: 'One event that a receiver refuses delays the events of all subjects.',
     tests: ['src/server/features/webhooks/webhook-queue.test.ts'],
@@ -61,7 +61,7 @@ export const FEATURE_MUTANTS: readonly Mutant[] = [
   {
     name: 'export-keeps-old-order',
     file: 'src/server/features/backup/backup.ts',
-    search: 'if (this.sorted !== undefined) addTo(this.sorted.order, records)',
+    search: 'if (this.index !== undefined) addToIndex(this.index.order, records)',
     replace: '',
     why: 'A backup lacks the records that were written since the export before it.',
     tests: ['test/system/admin/backup.test.ts'],

@@ -1,7 +1,7 @@
 import type { Mutant } from './mutant.ts'
 
 const SCENARIOS = 'test/long-running/sim/scenarios.test.ts'
-const ONE_ID = 'test/long-running/sim/one-id.test.ts'
+const ONE_ID = 'test/long-running/sim/duplicate-node-ids.test.ts'
 const CLUSTER_STATE = 'src/gossip/cluster-state.test.ts'
 const GOSSIPER = 'src/gossip/gossiper.test.ts'
 const EXCHANGE = 'src/gossip/exchange.test.ts'
@@ -12,39 +12,39 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   {
     name: 'deaf-node-beats',
     file: 'src/gossip/gossiper.ts',
-    search: 'if (this.isHearing) self.beat()',
-    replace: 'self.beat()',
+    search: 'if (this.isReceiving) self.incrementHeartbeat()',
+    replace: 'self.incrementHeartbeat()',
     why: 'A node that hears nobody stays active for its peers.',
     tests: ['src/server/membership/membership.test.ts'],
   },
   {
     name: 'starting-node-counts-as-serving',
-    file: 'src/server/membership/node-visits.ts',
+    file: 'src/server/membership/initial-sync.ts',
     search: "node.proxyAddress === '' || ",
     replace: '',
     why: 'Nodes that restart together take each other for proof and admit revoked tokens.',
-    tests: ['src/server/membership/node-visits.test.ts'],
+    tests: ['src/server/membership/initial-sync.test.ts'],
   },
   {
     name: 'records-of-a-successor-count',
-    file: 'src/server/membership/node-visits.ts',
-    search: ' && second.sender.generation === generation',
+    file: 'src/server/membership/initial-sync.ts',
+    search: ' && secondProbe.sender.generation === generation',
     replace: '',
     why: 'The empty records of a restarted node pass for those of the node that crashed.',
-    tests: ['src/server/membership/node-visits.test.ts'],
+    tests: ['src/server/membership/initial-sync.test.ts'],
   },
   {
     name: 'silence-is-not-waited-for',
     file: 'src/server/membership/readiness.ts',
-    search: "needsRecords || findings.has('pending')",
-    replace: "findings.has('pending')",
+    search: "needsRecords || results.has('pending')",
+    replace: "results.has('pending')",
     why: 'A node that cannot reach its peers admits revoked tokens after a second.',
     tests: ['src/server/membership/readiness.test.ts'],
   },
   {
     name: 'direct-heartbeats-only',
     file: 'src/gossip/gossiper.ts',
-    search: 'for (const digestEntry of message.digestEntries) this',
+    search: 'for (const digestEntry of message.digestEntries)\n      this',
     replace:
       "for (const digestEntry of message.digestEntries.slice(0, +(message.kind === 'ask'))) this",
     why: 'One broken path between two nodes makes each unreachable for the other.',
@@ -61,7 +61,9 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   {
     name: 'no-heartbeat-vouched-for',
     file: 'src/gossip/peer.ts',
-    search: "return this.fresh && this.currentStatus === 'reachable' ? this.lastHeartbeat : 0",
+    search:
+      'return this.hasFreshHeartbeat && this.currentStatus === ' +
+      "'reachable' ? this.lastHeartbeat : 0",
     replace: 'return 0',
     why: 'A joining node learns only of the node that it contacted.',
     tests: [SCENARIOS],
@@ -69,15 +71,15 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   {
     name: 'unproven-asks-believed',
     file: 'src/gossip/gossiper.ts',
-    search: 'if (isProven) this.absorb(message)',
-    replace: 'this.absorb(message)',
+    search: 'if (isValidated) this.applyMessage(message)',
+    replace: 'this.applyMessage(message)',
     why: 'A datagram with a forged source takes any node out of routing.',
     tests: [GOSSIPER],
   },
   {
     name: 'unproven-answers-believed',
     file: 'src/gossip/gossiper.ts',
-    search: "} else if (!isProven || (message.kind !== 'answer' && message.kind !== 'push')) {",
+    search: "} else if (!isValidated || (message.kind !== 'answer' && message.kind !== 'push')) {",
     replace: "} else if (message.kind !== 'answer' && message.kind !== 'push') {",
     why: 'A recorded and replayed packet revives a dead node.',
     tests: [GOSSIPER],
@@ -85,7 +87,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   {
     name: 'unproven-asks-answered-in-full',
     file: 'src/gossip/gossiper.ts',
-    search: 'isProven ? Infinity : bytes',
+    search: 'isValidated ? Infinity : bytes',
     replace: 'Infinity',
     why: 'Forged asks make the cluster amplify floods.',
     tests: [GOSSIPER],
@@ -93,7 +95,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   {
     name: 'death-notice-not-doubted',
     file: 'src/gossip/cluster-state.ts',
-    search: 'if (isSame && !peer.isDoubtful(nowMs)) return',
+    search: 'if (isSameGeneration && !peer.isSuspect(nowMs)) return',
     replace: '',
     why: 'One node with a broken path makes all nodes forget a healthy one.',
     tests: [CLUSTER_STATE],
@@ -101,32 +103,32 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   {
     name: 'death-notice-never-believed',
     file: 'src/gossip/cluster-state.ts',
-    search: 'if (isSame && !peer.isDoubtful(nowMs)) return',
-    replace: 'if (isSame) return',
+    search: 'if (isSameGeneration && !peer.isSuspect(nowMs)) return',
+    replace: 'if (isSameGeneration) return',
     why: 'Nodes ignore death notices of silent peers.',
     tests: [CLUSTER_STATE],
   },
   {
     name: 'patience-ignored',
     file: 'src/gossip/cluster-state.ts',
-    search: 'peer.fallsSilent(nowMs, patience)',
-    replace: 'peer.fallsSilent(nowMs, 1)',
+    search: 'peer.markUnreachableIfOverdue(nowMs, timeoutMultiplier)',
+    replace: 'peer.markUnreachableIfOverdue(nowMs, 1)',
     why: 'A node with little processor time declares healthy nodes unreachable.',
     tests: [CLUSTER_STATE, GOSSIPER],
   },
   {
     name: 'patience-never-handed-on',
     file: 'src/gossip/gossiper.ts',
-    search: 'this.cluster.judge(nowMs, this.health.patience)',
-    replace: 'this.cluster.judge(nowMs, 1)',
+    search: 'this.cluster.detectFailures(nowMs, this.health.timeoutMultiplier)',
+    replace: 'this.cluster.detectFailures(nowMs, 1)',
     why: 'A node with little processor time declares healthy nodes unreachable.',
     tests: [GOSSIPER],
   },
   {
     name: 'lateness-not-noticed',
     file: 'src/gossip/gossiper.ts',
-    search: 'if (!this.observeTime(hostMs)) this.health.ticked(latenessMs)',
-    replace: 'this.observeTime(hostMs)',
+    search: 'if (!this.advanceClock(hostMs)) this.health.recordTick(latenessMs)',
+    replace: 'this.advanceClock(hostMs)',
     why: 'A node with little processor time does not notice it, and reports healthy nodes as gone.',
     tests: [GOSSIPER],
   },
@@ -165,7 +167,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   {
     name: 'one-heartbeat-suffices-to-return',
     file: 'src/gossip/peer.ts',
-    search: 'this.lastHeartbeat >= this.returnHeartbeat',
+    search: 'this.lastHeartbeat >= this.recoveryHeartbeat',
     replace: 'this.lastHeartbeat > 0',
     why: 'Late heartbeats of a crashed node return it to the routing table.',
     tests: [CLUSTER_STATE, PEER],
@@ -173,15 +175,15 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   {
     name: 'return-needs-no-new-heartbeats',
     file: 'src/gossip/peer.ts',
-    search: 'this.returnHeartbeat = this.lastHeartbeat + RETURN_HEARTBEATS',
-    replace: 'this.returnHeartbeat = RETURN_HEARTBEATS',
+    search: 'this.recoveryHeartbeat = this.lastHeartbeat + RECOVERY_HEARTBEATS',
+    replace: 'this.recoveryHeartbeat = RECOVERY_HEARTBEATS',
     why: 'A crashed node that ran for more than a second returns with one late heartbeat.',
     tests: [CLUSTER_STATE],
   },
   {
     name: 'unread-buffers-are-news',
     file: 'src/gossip/cluster-state.ts',
-    search: 'nowMs >= this.newsFrom)',
+    search: 'nowMs >= this.staleUntilMs)',
     replace: 'true)',
     why: 'A node that was suspended reads old packets and revives dead nodes.',
     tests: [CLUSTER_STATE],
@@ -189,8 +191,8 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   {
     name: 'mention-from-memory-replaces',
     file: 'src/gossip/cluster-state.ts',
-    search: 'if (digestEntry.heartbeat > 0) this.bury(peer, true, nowMs)',
-    replace: 'this.bury(peer, true, nowMs)',
+    search: 'if (digestEntry.heartbeat > 0) this.expirePeer(peer, true, nowMs)',
+    replace: 'this.expirePeer(peer, true, nowMs)',
     why: 'A peer is replaced by a process that has no recent heartbeat.',
     tests: [CLUSTER_STATE],
   },
@@ -205,7 +207,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   {
     name: 'tombstones-cover-nothing',
     file: 'src/gossip/tombstones.ts',
-    search: 'return tombstone !== undefined && isOver(incarnation, tombstone)',
+    search: 'return tombstone !== undefined && isTerminatedBy(incarnation, tombstone)',
     replace: 'return false',
     why: 'Old copies of other nodes revive dead nodes, as in the Go Piko.',
     tests: [CLUSTER_STATE, 'src/gossip/tombstones.test.ts'],
@@ -213,16 +215,16 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   {
     name: 'farewell-ends-one-life-only',
     file: 'src/gossip/incarnation.ts',
-    search: 'return ended.left || incarnation.life <= ended.life',
-    replace: 'return incarnation.life <= ended.life',
+    search: 'return terminated.left || incarnation.life <= terminated.life',
+    replace: 'return incarnation.life <= terminated.life',
     why: 'A node that left returns with another life.',
     tests: ['src/gossip/tombstones.test.ts'],
   },
   {
     name: 'condemned-node-accepts-its-death',
     file: 'src/gossip/local-node.ts',
-    search: "const isCondemned = seen.liveness === 'dead' && seen.life === life",
-    replace: 'const isCondemned = seen.life < 0 && life < 0',
+    search: "const isDeclaredDead = reported.liveness === 'dead' && reported.life === life",
+    replace: 'const isDeclaredDead = reported.life < 0 && life < 0',
     why: 'A node that was unreachable for a minute never returns.',
     tests: ['src/gossip/local-node.test.ts'],
   },
@@ -237,7 +239,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   {
     name: 'snapshot-keeps-old-keys',
     file: 'src/gossip/node-state.ts',
-    search: 'for (const { key } of gone) this.drop(key)',
+    search: 'for (const { key } of removed) this.drop(key)',
     replace: '',
     why: 'Endpoints that were removed while a node was unreachable stay in its table.',
     tests: ['src/gossip/node-state.test.ts'],
@@ -252,7 +254,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'unreachable-nodes-not-asked',
-    file: 'src/gossip/rejoin.ts',
+    file: 'src/gossip/rejoin-scheduler.ts',
     search: ".filter((peer) => peer.status === 'unreachable')",
     replace: '.filter(() => false)',
     why: 'A node whose silence ends is found again only through the join addresses.',
@@ -261,7 +263,7 @@ export const GOSSIP_MUTANTS: readonly Mutant[] = [
   {
     name: 'id-taken-from-a-living-node',
     file: 'src/gossip/id-claim.ts',
-    search: 'if (this.holderAt(nowMs) !== undefined) return false',
+    search: 'if (this.getHolder(nowMs) !== undefined) return false',
     replace: '',
     why: 'A node that starts with an id in use takes the other one out of routing.',
     tests: ['src/gossip/id-claim.test.ts'],

@@ -5,7 +5,7 @@ export const HTTP2_MUTANTS: readonly Mutant[] = [
   {
     name: 'http2-window-not-enforced',
     file: 'src/http2/stream/receive-window.ts',
-    search: 'return this.left >= 0',
+    search: 'return this.availableBytes >= 0',
     replace: 'return true',
     why: "A client that ignores its window fills the node's memory.",
     tests: ['src/http2/flow-control.test.ts'],
@@ -21,7 +21,7 @@ export const HTTP2_MUTANTS: readonly Mutant[] = [
   {
     name: 'http2-line-break-in-value',
     file: 'src/http2/message.ts',
-    search: '!isAllOfClass(value, TEXT)',
+    search: '!isAllInClass(value, TEXT)',
     replace: 'false',
     why: 'A line break in a field value smuggles a request into HTTP/1.1.',
     tests: ['src/http2/server-connection.test.ts'],

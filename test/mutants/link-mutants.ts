@@ -1,6 +1,6 @@
 import type { Mutant } from './mutant.ts'
 
-const tests = ['test/system/access/links.test.ts']
+const tests = ['test/system/access/share-links.test.ts']
 
 /** Mutants in links and their sessions. */
 export const LINK_MUTANTS: readonly Mutant[] = [
@@ -15,7 +15,7 @@ export const LINK_MUTANTS: readonly Mutant[] = [
   {
     name: 'any-token-is-link',
     file: 'src/auth/proxy-gate.ts',
-    search: 'grant.link !== hostNameOf(host)',
+    search: 'grant.link !== normalizeHost(host)',
     replace: 'false',
     why: 'Ordinary tokens work in URLs, and links at any host.',
     tests,
@@ -30,16 +30,16 @@ export const LINK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'link-serves-siblings',
-    file: 'src/server/access/links.ts',
-    search: 'isOfOtherOrigin(fields, originOf(check)) &&',
+    file: 'src/server/access/share-links.ts',
+    search: 'isCrossOrigin(headers, getOrigin(check)) &&',
     replace: 'false &&',
     why: "The page of one preview uses the visitor's session at another.",
     tests: ['test/system/access/access-table.test.ts'],
   },
   {
     name: 'link-reaches-service',
-    file: 'src/server/access/links.ts',
-    search: 'check.request = withoutLinks(request)',
+    file: 'src/server/access/share-links.ts',
+    search: 'check.request = withoutLinkTokens(request)',
     replace: '',
     why: 'Services and logs get the token of a link.',
     tests,

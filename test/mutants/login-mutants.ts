@@ -5,7 +5,7 @@ export const LOGIN_MUTANTS: readonly Mutant[] = [
   {
     name: 'hand-off-serves-any-browser',
     file: 'src/server/features/login/login-flow.ts',
-    search: 'hashed(nonce) !== handOff.browser',
+    search: 'hashNonce(nonce) !== handOff.browser',
     replace: 'false',
     why: "A link logs its victim in to the attacker's account.",
     tests: ['test/system/access/login.test.ts'],
@@ -37,7 +37,7 @@ export const LOGIN_MUTANTS: readonly Mutant[] = [
   {
     name: 'revoked-user-not-asked',
     file: 'src/server/features/login/login-flow.ts',
-    search: 'wasRevoked(askedAtMs)',
+    search: 'wasRevoked(authenticatedAtMs)',
     replace: 'false',
     why: 'A revoked user deletes a cookie, and the provider lets them in unasked.',
     tests: ['test/system/access/login-providers.test.ts'],
@@ -45,7 +45,7 @@ export const LOGIN_MUTANTS: readonly Mutant[] = [
   {
     name: 'metadata-of-any-issuer',
     file: 'src/auth/issuer-metadata.ts',
-    search: 'spellingsOf(href).includes(new URL(found).href)',
+    search: 'getIssuerSpellings(href).includes(new URL(actual).href)',
     replace: 'true',
     why: 'One issuer passes for another.',
     tests: ['src/auth/issuer-metadata.test.ts'],
@@ -53,7 +53,7 @@ export const LOGIN_MUTANTS: readonly Mutant[] = [
   {
     name: 'cached-session-valid-anywhere',
     file: 'src/server/features/login/sessions.ts',
-    search: ' && known.place === place',
+    search: ' && cached.siteId === siteId',
     replace: '',
     why: 'A session that was used at its own endpoint then opens all others.',
     tests: ['src/server/features/login/sessions.test.ts'],

@@ -1,13 +1,13 @@
 import type { Mutant } from './mutant.ts'
 
-const NEIGHBOURS = ['test/neighbours.test.ts']
+const NEIGHBOURS = ['test/session-isolation.test.ts']
 
 /** Mutants by which one client or service hurts others. */
 export const NEIGHBOUR_MUTANTS: readonly Mutant[] = [
   {
     name: 'late-frames-flood',
     file: 'src/yamux/session.ts',
-    search: 'if (!this.streams.late.explains(isData ? length : 0, this.streams.nowMs)) ',
+    search: 'if (!this.streams.lateFrames.tryConsume(isData ? length : 0, this.streams.nowMs))',
     replace: '',
     why: 'Clients that cancel downloads of small pieces get the agent banned.',
     tests: NEIGHBOURS,
@@ -23,15 +23,15 @@ export const NEIGHBOUR_MUTANTS: readonly Mutant[] = [
   {
     name: 'cancellations-of-clients-flood',
     file: 'src/yamux/session.ts',
-    search: 'this.streams.config.peerOpensForClients === true ? !this.isOver : this.count(kind)',
-    replace: 'this.count(kind)',
+    search: '? !this.hasClosed',
+    replace: '? this.countCheapFrame(kind)',
     why: 'A client that cancels many requests ends the tunnel.',
     tests: NEIGHBOURS,
   },
   {
     name: 'tiny-frames-reset',
     file: 'src/yamux/mux-stream.ts',
-    search: 'if (isBehind) this.pieces ??= new SmallPieces(TINY_BYTES, TINY_FRAMES_MAX)',
+    search: 'if (isBehind) this.coalescer ??= new ChunkCoalescer(TINY_BYTES, TINY_FRAMES_MAX)',
     replace:
       "if (bytes.length < TINY_BYTES && this.heldBytes > 8_192 * bytes.length) this.evict('own')",
     why: 'A stream of small messages is cut when its client pauses.',
@@ -39,16 +39,16 @@ export const NEIGHBOUR_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'evicts-any-client',
-    file: 'src/std/held-budget.ts',
+    file: 'src/std/receive-budget.ts',
     search: 'b.clientBytes - a.clientBytes || ',
     replace: '',
     why: 'A client that reads nothing has the downloads of others cut.',
-    tests: ['src/std/held-budget.test.ts'],
+    tests: ['src/std/receive-budget.test.ts'],
   },
   {
     name: 'shared-http2-floods',
     file: 'src/http2/flood-guard.ts',
-    search: 'if (this.isShared && OF_CLIENTS.has(kind)) return true',
+    search: 'if (this.isShared && CLIENT_TRIGGERED_KINDS.has(kind)) return true',
     replace: '',
     why: 'One client ends the connection of a proxy, or the one to a service, for all.',
     tests: NEIGHBOURS,
@@ -56,23 +56,23 @@ export const NEIGHBOUR_MUTANTS: readonly Mutant[] = [
   {
     name: 'small-pieces-not-joined',
     file: 'src/mux/frame-batch.ts',
-    search: 'const JOINED_BYTES = 256',
-    replace: 'const JOINED_BYTES = 0',
+    search: 'const COALESCE_BYTES_MAX = 256',
+    replace: 'const COALESCE_BYTES_MAX = 0',
     why: 'Nodes and agents of 0.3.0 take the frames of one client for a flood.',
     tests: ['src/mux/frame-batch.test.ts'],
   },
   {
     name: 'turn-never-ends',
-    file: 'src/net/loop/turn-share.ts',
-    search: 'if (share.isSpent) {',
+    file: 'src/net/loop/loop-quota.ts',
+    search: 'if (quota.isExhausted) {',
     replace: 'if (false) {',
     why: 'Costly reads of one client hold up all others.',
-    tests: ['src/net/loop/turn-share.test.ts'],
+    tests: ['src/net/loop/loop-quota.test.ts'],
   },
   {
     name: 'members-are-free',
     file: 'src/server/proxy/client-limits.ts',
-    search: 'return bytes + MEMBER_BYTES * members',
+    search: 'return bytes + ELEMENT_COST_BYTES * elements',
     replace: 'return bytes',
     why: 'Heads with long lists cost ten times what they are charged.',
     tests: ['src/server/proxy/client-limits.test.ts'],

@@ -9,28 +9,28 @@ const IN_RESOURCE = {
 export const OAUTH_MUTANTS: readonly Mutant[] = [
   {
     name: 'stream-token-opens-other-rule',
-    search: 'return ruleOf(target) === this.rule',
+    search: 'return findRule(target) === this.rule',
     replace: 'return true',
     why: 'A token for a stream opens the messages that another rule guards.',
     ...IN_RESOURCE,
   },
   {
     name: 'any-token-posts-messages',
-    search: 'withoutQuery(each) === stream && ',
+    search: 'withoutQuery(audience) === stream && ',
     replace: '',
     why: 'A token for any server of the provider posts to every SSE server.',
     ...IN_RESOURCE,
   },
   {
     name: 'stream-token-opens-any-request',
-    search: '!this.isMessage() || !MESSAGES',
-    replace: '!MESSAGES',
+    search: '!this.isMessage() || !MESSAGE_PATH',
+    replace: '!MESSAGE_PATH',
     why: 'A token for /sse reads an unrelated API at /messages.',
     ...IN_RESOURCE,
   },
   {
     name: 'stream-token-leaves-its-query',
-    search: ' && this.fitsQueryOf(each)',
+    search: ' && this.matchesStreamQuery(audience)',
     replace: '',
     why: "A token for one team's stream posts messages in the name of another team.",
     ...IN_RESOURCE,

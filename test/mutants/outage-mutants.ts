@@ -9,7 +9,7 @@ export const OUTAGE_MUTANTS: readonly Mutant[] = [
   {
     name: 'silence-ends-at-any-pong',
     file: 'src/yamux/session.ts',
-    search: 'value === SILENCE_PING && this.isSilent',
+    search: 'value === OUTAGE_PING && this.isSilent',
     replace: 'this.isSilent',
     why: 'A node takes back a tunnel whose GoAway is still on its way: events flap.',
     tests: [CORE],
@@ -65,7 +65,7 @@ export const OUTAGE_MUTANTS: readonly Mutant[] = [
   {
     name: 'silence-cuts-a-post',
     file: 'src/server/routing/attempts.ts',
-    search: "this.state === 'waiting' && this.maySendAgain(error)",
+    search: "this.state === 'waiting' && this.isRetryable(error)",
     replace: "this.state === 'waiting'",
     why: 'A request that cannot be repeated gets a 502 although its tunnel may be back.',
     tests: [SYSTEM],
@@ -73,7 +73,7 @@ export const OUTAGE_MUTANTS: readonly Mutant[] = [
   {
     name: 'silence-cuts-a-relayed-upload',
     file: 'src/server/relay/first-response.ts',
-    search: 'isKept && isIdempotent',
+    search: 'isReplayable && isIdempotent',
     replace: 'isIdempotent',
     why: 'A relayed PUT that is too long to be repeated gets a 502.',
     tests: [SYSTEM],
@@ -89,7 +89,7 @@ export const OUTAGE_MUTANTS: readonly Mutant[] = [
   {
     name: 'silent-tunnels-without-bound',
     file: 'src/server/tunnels/tunnel-host.ts',
-    search: 'if (asideLimits.refusal(clientIp) !== undefined) return false',
+    search: 'if (drainingLimits.refusal(clientIp) !== undefined) return false',
     replace: '',
     why: 'A listener keeps any number of tunnels by falling silent on each.',
     tests: [SYSTEM],

@@ -31,7 +31,7 @@ export const PATH_MUTANTS: readonly Mutant[] = [
   {
     name: 'base-path-left',
     file: 'src/agent/service/service-request.ts',
-    search: "target !== '*' && readPath(target) === ANY_PATH",
+    search: "target !== '*' && parseRequestPath(target) === ANY_PATH",
     replace: 'false',
     why: 'A request climbs out of the path in the address of a service.',
     tests,

@@ -16,8 +16,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'credit-kept-back',
     file: 'src/yamux/flow-control.ts',
-    search: 'if (this.owed * 2 < this.sizeBytes) return 0',
-    replace: 'if (this.owed <= this.sizeBytes) return 0',
+    search: 'if (this.uncredited * 2 < this.sizeBytes) return 0',
+    replace: 'if (this.uncredited <= this.sizeBytes) return 0',
     why: 'Every large body stops after its first window.',
     tests: ['src/yamux/flow-control.test.ts'],
   },
@@ -32,8 +32,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'unanswered-syns-unlimited',
     file: 'src/yamux/ack-backlog.ts',
-    search: 'if (this.taken < this.slotsMax) {',
-    replace: 'if (this.taken <= this.slotsMax) {',
+    search: 'if (this.usedSlots < this.slotsMax) {',
+    replace: 'if (this.usedSlots <= this.slotsMax) {',
     why: 'Go peers reset streams above their backlog.',
     tests: [SESSION],
   },
@@ -72,7 +72,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'losses-taken-for-a-queue',
     file: 'src/yamux/link-delays.ts',
-    search: 'if (latest !== undefined) this.comparePace(latest, arrival)',
+    search: 'if (latest !== undefined) this.updatePace(latest, arrival)',
     replace: '',
     why: 'A download gets a third of a link that loses packets.',
     tests: ['src/yamux/flight-limit.test.ts'],
@@ -80,7 +80,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'receiver-stays-silent',
     file: 'src/yamux/keep-alive.ts',
-    search: "owesReceipt ? 'ping' : 'quiet'",
+    search: "isReceiverPingDue ? 'ping' : 'quiet'",
     replace: "'quiet'",
     why: 'A sender on a slow link takes its healthy peer for dead.',
     tests: ['src/yamux/flight-limit.test.ts'],
@@ -96,7 +96,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'stalled-transport-not-told',
     file: 'src/yamux/send-scheduler.ts',
-    search: 'for (const sender of this.line) sender.stalled()',
+    search: 'for (const sender of this.queue) sender.stalled()',
     replace: '',
     why: 'A dead connection holds its requests for hours.',
     tests: ['src/yamux/send-scheduler.test.ts', SESSION],
@@ -104,16 +104,16 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'sleep-counts-as-silence',
     file: 'src/yamux/keep-alive.ts',
-    search: 'Math.min(nowMs - this.tickedMs, TICK_MS_MAX)',
-    replace: 'nowMs - this.tickedMs',
+    search: 'Math.min(nowMs - this.lastTickMs, TICK_MS_MAX)',
+    replace: 'nowMs - this.lastTickMs',
     why: 'A laptop that wakes up drops all its tunnels.',
     tests: ['src/yamux/keep-alive.test.ts'],
   },
   {
     name: 'go-away-fails-open-streams',
     file: 'src/yamux/session.ts',
-    search: "this.streams.loseIdle(new YamuxError('refused'))",
-    replace: "this.streams.loseAll(new YamuxError('refused'))",
+    search: "this.streams.abortIdle(new YamuxError('refused'))",
+    replace: "this.streams.abortAll(new YamuxError('refused'))",
     why: 'A rolling restart cuts the requests in flight.',
     tests: [SESSION],
   },
@@ -128,7 +128,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'two-framings-accepted',
     file: 'src/http1/body/body-framing.ts',
-    search: "if (lengths > 0 && codings > 0) return new HttpViolation('two-framings')",
+    search: "if (lengthCount > 0 && codingCount > 0) return new HttpViolation('two-framings')",
     replace: '',
     why: 'Requests can be smuggled.',
     tests: ['src/http1/body/body-framing.test.ts'],
@@ -152,7 +152,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'chunk-end-unchecked',
     file: 'src/http1/body/line-reader.ts',
-    search: 'if (before !== CR) return BARE_LINE_FEED',
+    search: 'if (previousByte !== CR) return BARE_LINE_FEED',
     replace: '',
     why: 'Parsers disagree about the end of a chunk, so requests can be smuggled.',
     tests: ['src/http1/body/body-decoder.test.ts', 'src/http1/smuggling.test.ts'],
@@ -168,15 +168,15 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'head-without-limit',
     file: 'src/http1/head/head-reader.ts',
-    search: 'if (this.held.length < this.headBytesMax) return MORE',
-    replace: 'if (this.held.length < 2 * this.headBytesMax) return MORE',
+    search: 'if (this.pending.length < this.headBytesMax) return MORE',
+    replace: 'if (this.pending.length < 2 * this.headBytesMax) return MORE',
     why: 'A client makes a node hold heads of any size.',
     tests: ['src/http1/head/head-reader.test.ts'],
   },
   {
     name: 'deciding-fields-mended',
-    file: 'src/http1/response-mending.ts',
-    search: ' && !DECIDING.has(name.toLowerCase())',
+    file: 'src/http1/response-repair.ts',
+    search: ' && !FRAMING_FIELDS.has(name.toLowerCase())',
     replace: '',
     why: 'The agent reads a folded Content-Length that other parsers ignore.',
     tests: ['src/http1/response-reader.test.ts'],
@@ -184,7 +184,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'uncertain-end-reused',
     file: 'src/http1/response-reader.ts',
-    search: 'return this.isEndUncertain || this.heads.hadBareLineFeed',
+    search: 'return this.isEndUncertain || this.headReader.hadBareLineFeed',
     replace: 'return this.isEndUncertain',
     why: 'A line feed in a value turns the rest of the head into the next response.',
     tests: ['src/http1/response-reader.test.ts'],
@@ -200,7 +200,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'head-fields-in-trailers',
     file: 'src/http1/body/trailers.ts',
-    search: 'return !HEAD_ONLY.has(lowerName) && ',
+    search: 'return !FORBIDDEN_TRAILERS.has(lowerName) && ',
     replace: 'return ',
     why: 'A trailer section sets Host or Authorization behind the checks.',
     tests: ['src/http1/body/body-decoder.test.ts'],
@@ -232,18 +232,18 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
   {
     name: 'spliced-credit-forgotten',
     file: 'src/mux/stream-splice.ts',
-    search: 'if (this.target.write(bytes)) this.repay()',
+    search: 'if (this.target.write(bytes)) this.returnCredit()',
     replace:
-      'if (!this.target.write(bytes)) return\n' +
-      '    this.owedBytes -= bytes.length\n    this.source.consumed(bytes.length)',
+      'if (!this.target.write(bytes)) return\n    this.uncreditedBytes -= ' +
+      'bytes.length\n    this.source.consumed(bytes.length)',
     why: 'A connection with a slow client stalls forever.',
     tests: ['src/mux/stream-splice.test.ts'],
   },
   {
     name: 'promised-drain-forgotten',
     file: 'src/websocket/tcp-stream.ts',
-    search: 'this.owesDrain ||= this.transport',
-    replace: 'this.owesDrain = this.transport',
+    search: 'this.needsDrain ||= this.transport',
+    replace: 'this.needsDrain = this.transport',
     why: 'A writer that continued to write instead of waiting gets no `drain`.',
     tests: ['src/websocket/tcp-stream.test.ts'],
   },

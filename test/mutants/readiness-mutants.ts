@@ -14,7 +14,7 @@ export const READINESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'failed-fetch-counts',
-    file: 'src/server/membership/node-visits.ts',
+    file: 'src/server/membership/initial-sync.ts',
     search: 'this.pulls.run(async () => catchUp(id))',
     replace: 'this.pulls.run(async () => catchUp(id)).catch(() => {})',
     why: 'A node is ready although the records have not arrived.',
@@ -22,9 +22,9 @@ export const READINESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'records-not-awaited',
-    file: 'src/server/membership/node-visits.ts',
-    search: 'if (catchUp === undefined) return finding',
-    replace: 'return finding',
+    file: 'src/server/membership/initial-sync.ts',
+    search: 'if (catchUp === undefined) return result',
+    replace: 'return result',
     why: 'A node is ready with the endpoints, and admits revoked tokens for a moment.',
     tests: [SIM],
   },

@@ -13,7 +13,7 @@ export const TOKEN_MUTANTS: readonly Mutant[] = [
   {
     name: 'cached-token-never-expires',
     file: 'src/auth/jwt-verifier.ts',
-    search: 'known.expiresAtMs > this.now()',
+    search: 'cachedGrant.expiresAtMs > this.now()',
     replace: 'true',
     why: 'A token that was used once stays valid after its expiry.',
     tests: ['src/auth/jwt-verifier.test.ts'],
@@ -37,8 +37,8 @@ export const TOKEN_MUTANTS: readonly Mutant[] = [
   {
     name: 'revocation-misses-tenants',
     file: 'src/auth/revoked-tokens.ts',
-    search: "within('') ?? (tenantId === '' ? undefined : within(tenantId))",
-    replace: 'within(tenantId)',
+    search: "findForTenant('') ?? (tenantId === '' ? undefined : findForTenant(tenantId))",
+    replace: 'findForTenant(tenantId)',
     why: 'A token that was revoked for the whole cluster still works in its tenant.',
     tests: ['src/auth/revoked-tokens.test.ts'],
   },

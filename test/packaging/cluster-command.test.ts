@@ -62,13 +62,16 @@ test('the test cluster keeps running when a node is killed, and exits when no no
   expect([code, stderr]).toEqual([1, 'piko: no node is left\n'])
 })
 
-test.each(['SIGINT', 'SIGTERM', 'SIGHUP'] as const)('%s stops all nodes of the test cluster', async (signal) => {
-  const cluster = startTestCluster('--nodes', '2')
-  const [, pid] = await cluster.line(/^n2 \| pid (\d+)/)
-  const { code, stderr } = await cluster.stop(signal)
-  expect([code, stderr]).toEqual([0, ''])
-  expect(isAlive(Number(pid))).toBe(false)
-})
+test.each(['SIGINT', 'SIGTERM', 'SIGHUP'] as const)(
+  '%s stops all nodes of the test cluster',
+  async (signal) => {
+    const cluster = startTestCluster('--nodes', '2')
+    const [, pid] = await cluster.line(/^n2 \| pid (\d+)/)
+    const { code, stderr } = await cluster.stop(signal)
+    expect([code, stderr]).toEqual([0, ''])
+    expect(isAlive(Number(pid))).toBe(false)
+  },
+)
 
 test('a port that is already in use is reported before any node starts', async () => {
   const taken = createServer().listen(0, '127.0.0.1')
@@ -81,7 +84,7 @@ test('a port that is already in use is reported before any node starts', async (
   expect([code, stdout]).toEqual([1, ''])
   expect(stderr).toContain(
     `piko: upstream port: listen on 127.0.0.1:${port}: port ${port} is already in use; ` +
-      'stop what uses it or choose another',
+      'stop the process that uses it or choose another port',
   )
 })
 

@@ -40,7 +40,10 @@ test('a pipe that the reader closes early is not an error', async () => {
   })
 })
 
-test.runIf(existsSync('/dev/full'))('failing to write output to a full disk is an error', async () => {
-  const { stderr } = await checkInto('> /dev/full')
-  expect(stderr).toMatch(/^piko: the output could not be written: .*ENOSPC.*\nexit 1\n$/)
-})
+test.runIf(existsSync('/dev/full'))(
+  'failing to write output to a full disk is an error',
+  async () => {
+    const { stderr } = await checkInto('> /dev/full')
+    expect(stderr).toMatch(/^piko: the output could not be written: .*ENOSPC.*\nexit 1\n$/)
+  },
+)

@@ -39,9 +39,12 @@ beforeAll(async () => {
   }
 })
 
-test.each(RELEASES)('this build keeps the whole public interface of $version, except for accepted breaking changes', ({ facts }) => {
-  expect(facts.filter((fact) => !surface.has(fact) && !accepted.includes(fact))).toEqual([])
-})
+test.each(RELEASES)(
+  'this build keeps the whole public interface of $version, except for accepted breaking changes',
+  ({ facts }) => {
+    expect(facts.filter((fact) => !surface.has(fact) && !accepted.includes(fact))).toEqual([])
+  },
+)
 
 test('each accepted breaking change names something that was released and no longer exists', () => {
   expect(accepted.filter((fact) => surface.has(fact) || !released.has(fact))).toEqual([])

@@ -1,5 +1,5 @@
 import type { Command } from '../../src/cli/command.ts'
-import type { childrenOf, Section } from '../../src/config/schema/section.ts'
+import type { getChildren, Section } from '../../src/config/schema/section.ts'
 import type { Build } from './build.ts'
 
 /** Up to 0.3.0 the list is a constant. */
@@ -9,7 +9,7 @@ type Listed = { COMMANDS: readonly Command[] } | { allCommands(): Promise<readon
 export async function commandFacts(build: Build): Promise<string[]> {
   const listed = build.load('commands') as Listed
   const commands = 'COMMANDS' in listed ? listed.COMMANDS : await listed.allCommands()
-  const schema = build.load('section') as { childrenOf: typeof childrenOf }
+  const schema = build.load('section') as { childrenOf: typeof getChildren }
 
   function* flags(parent: Section, prefix: string): Generator<string> {
     for (const { name, setting } of schema.childrenOf(parent)) {

@@ -33,10 +33,13 @@ afterAll(async () => {
 const floods = FLOODS.filter(({ name }) => !name.startsWith('http2-'))
 
 // How quick they are is for a quiet machine to say.
-test.each(floods)('well-behaved clients are still served, with bounded memory growth, during $name', async (row) => {
-  const report = await runCell(stage as Stage, row, FLOOD_MS)
-  expect(report.requests).toBeGreaterThan(0)
-  expect(report.failures).toEqual([])
-  const seconds = Math.min(2, (row.minMs ?? FLOOD_MS) / 1_000)
-  expect(report.rssGrowthBytes).toBeLessThan(seconds * GROWTH_MAX_BYTES)
-})
+test.each(floods)(
+  'well-behaved clients are still served, with bounded memory growth, during $name',
+  async (row) => {
+    const report = await runCell(stage as Stage, row, FLOOD_MS)
+    expect(report.requests).toBeGreaterThan(0)
+    expect(report.failures).toEqual([])
+    const seconds = Math.min(2, (row.minMs ?? FLOOD_MS) / 1_000)
+    expect(report.rssGrowthBytes).toBeLessThan(seconds * GROWTH_MAX_BYTES)
+  },
+)

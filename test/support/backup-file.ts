@@ -1,5 +1,8 @@
 import { buffer } from 'node:stream/consumers'
-import { openedBackup, sealedBackup } from '../../src/cli/backup/sealed-backup.ts'
+import {
+  openBackup as openedBackup,
+  sealBackup as sealedBackup,
+} from '../../src/cli/backup/sealed-backup.ts'
 
 /** The bytes of a backup with these records. */
 export async function sealBackup(records: readonly object[], passphrase: string): Promise<Buffer> {

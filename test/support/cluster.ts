@@ -34,7 +34,7 @@ export async function startCluster(
   const all = [first, ...others]
   // The two addresses of a node are the last entries that the others learn of it.
   await Promise.all(
-    all.map(async ({ log }) => log.logged('node told its address', 2 * (count - 1))),
+    all.map(async ({ log }) => log.logged('node advertised an address', 2 * (count - 1))),
   )
   return all
 }

@@ -19,7 +19,7 @@ import { header } from './yamux-world.ts'
 
 const TURN_MS = 2
 const HTTP2 = { ...DEFAULT_CONNECTION_CONFIG, streamsMax: 1_000, heldBytesMax: Infinity }
-const POST = { method: 'POST', scheme: 'http', path: '/', fields: [] }
+const POST = { method: 'POST', scheme: 'http', path: '/', headers: [] }
 const OK = { status: 200, fields: [] }
 
 /** What the node's tunnel may hold. */

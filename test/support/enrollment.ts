@@ -55,7 +55,7 @@ export async function startEnrollingCluster(count: number, flags: readonly strin
     nodes.push(await startEnrollingNode(`n${nodes.length + 1}`, [join, ...flags]))
   }
   await Promise.all(
-    nodes.map(async ({ log }) => log.logged('node told its address', 2 * (count - 1))),
+    nodes.map(async ({ log }) => log.logged('node advertised an address', 2 * (count - 1))),
   )
   return nodes
 }

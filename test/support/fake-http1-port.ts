@@ -1,6 +1,6 @@
 import { InFlightSet } from '../../src/net/loop/in-flight-set.ts'
-import { TurnFlush } from '../../src/net/loop/turn-flush.ts'
-import { TurnShare } from '../../src/net/loop/turn-share.ts'
+import { BatchFlusher } from '../../src/net/loop/batch-flusher.ts'
+import { LoopQuota } from '../../src/net/loop/loop-quota.ts'
 import { Http1Connection, type Http1Handler } from '../../src/net/edge/http1-connection.ts'
 import { violationResponse } from '../../src/net/edge/violation-response.ts'
 import type { FakeSocket } from './fake-socket.ts'
@@ -16,17 +16,17 @@ export function acceptFake(
 ): Http1Connection {
   return new Http1Connection(client.asSocket, {
     headBytesMax: 16_384,
-    headMs: () => HEAD_MS,
-    idleMs: () => IDLE_MS,
+    headTimeoutMs: () => HEAD_MS,
+    idleTimeoutMs: () => IDLE_MS,
     isLeaving,
-    turn: new TurnFlush(),
-    shareOf: () => new TurnShare(Number.POSITIVE_INFINITY),
-    heads: new InFlightSet(),
+    flusher: new BatchFlusher(),
+    getQuota: () => new LoopQuota(Number.POSITIVE_INFINITY),
+    pendingHeads: new InFlightSet(),
     handler: {
       upgrade: handler.request,
       malformed: ({ violation }) => violationResponse(violation.code),
-      late: (connection) => connection.close(),
-      endless: () => {},
+      headTimedOut: (connection) => connection.close(),
+      headFlooded: () => {},
       ...handler,
     },
   })

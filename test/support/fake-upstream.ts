@@ -153,7 +153,7 @@ export class FakePort implements AttemptsShared {
       return this.picks.length > 1 ? this.picks.shift() : this.picks[0]
     },
     mayAppear: () => this.disappeared,
-    whyNone: ({ pinning }) =>
+    noUpstreamReply: ({ pinning }) =>
       pinning !== undefined && this.served ? ERROR_REPLIES.sharedLogin : ERROR_REPLIES.noUpstream,
     pinEnded: () => {},
     isServed: () => this.served,
@@ -183,7 +183,7 @@ export function routeTo(head: string, more: Partial<Route> = {}): Route {
   return {
     routeKey: asRouteKey('e'),
     clientAddress: '192.0.2.7',
-    namedAddress: '192.0.2.7',
+    clientIp: '192.0.2.7',
     kind: 'request',
     triedNodes: new Set(),
     healthyOnly: false,

@@ -53,7 +53,7 @@ const ODD_WORDS = ['', '__proto__', 'constructor', 'toJSON', 'checksum', '1', 'N
 
 /**
  * Makes plain requests, and odd variations of those that were accepted. The only address in any
- * value is `ownAddress`, a server of the test, so no request sends a node elsewhere.
+ * value is `localAddress`, a server of the test, so no request sends a node elsewhere.
  */
 export class RequestGenerator {
   /** Records that the node has: their keys name things, and they fit where a schema is open. */
@@ -61,10 +61,10 @@ export class RequestGenerator {
   /** Its own, because nodes in the test's process draw from `Math.random` at any time. */
   private readonly random = seededRandom(Math.random() * 2 ** 32)
   private readonly ownUrl: string
-  private readonly ownAddress: string
+  private readonly localAddress: string
 
   constructor(ownAddress: string) {
-    this.ownAddress = ownAddress
+    this.localAddress = ownAddress
     this.ownUrl = `http://${ownAddress}/`
   }
 
@@ -163,7 +163,7 @@ export class RequestGenerator {
     if (pattern !== undefined && new RegExp(pattern, 'u').test(this.ownUrl)) return this.ownUrl
     const name = `n${this.digits(5, 36)}`
     if (!isOdd) {
-      const plain = [name, name, this.digits(32, 16), '90s', '10/s', this.ownAddress, this.ownUrl]
+      const plain = [name, name, this.digits(32, 16), '90s', '10/s', this.localAddress, this.ownUrl]
       const fitting = plain.filter((text) => new RegExp(pattern ?? '', 'u').test(text))
       return this.pick(fitting) ?? name
     }

@@ -45,7 +45,7 @@ export class GoListener {
 
   private async dial(): Promise<void> {
     const { signal } = this.closing
-    const transport = await connect(this.url, { connectTimeoutMs: 5_000 }, { signal, fields: {} })
+    const transport = await connect(this.url, { connectTimeoutMs: 5_000 }, { signal, headers: {} })
     this.conn = new MuxConnection(
       transport,
       {

@@ -1,4 +1,4 @@
-import type { Cause } from '../../src/http2/cause.ts'
+import type { CloseCause } from '../../src/http2/close-cause.ts'
 import { ClientConnection } from '../../src/http2/client-connection.ts'
 import { type ConnectionConfig, DEFAULT_CONNECTION_CONFIG } from '../../src/http2/config.ts'
 import { HeaderDecoder } from '../../src/http2/hpack/header-decoder.ts'
@@ -22,7 +22,7 @@ export function requestFields(method = 'GET', ...fields: Http2Field[]): Http2Fie
 }
 
 const NO_LIMITS = { listBytesMax: Infinity, fieldsMax: Infinity }
-const causeText = (cause: Cause | undefined) =>
+const causeText = (cause: CloseCause | undefined) =>
   cause === undefined
     ? 'in order'
     : `${cause.kind} ${cause.code}${cause.isUnprocessed ? ' unprocessed' : ''}`
@@ -33,7 +33,7 @@ abstract class Script {
   readonly streams = new Map<number, Stream>()
   /** The pieces of all bodies, as the handlers got them. */
   readonly pieces: Uint8Array[] = []
-  cause: Cause | undefined
+  cause: CloseCause | undefined
   nowMs = 0
   protected written: Uint8Array[] = []
   private readonly events: string[] = []
@@ -42,15 +42,15 @@ abstract class Script {
   protected readonly host: ServerHost = {
     write: (bytes) => void this.written.push(bytes),
     clockMs: () => this.nowMs,
-    request: (stream, { method, fields }, hasBody) => {
+    request: (stream, { method, headers }, hasBody) => {
       this.streams.set(stream.id, stream)
-      this.events.push([stream.id, method, ...fields, ...(hasBody ? ['…'] : [])].join(' '))
+      this.events.push([stream.id, method, ...headers, ...(hasBody ? ['…'] : [])].join(' '))
       stream.attach(this.handler(() => stream.id))
     },
-    headTooLarge: (stream) => stream.respond({ status: 431, fields: [] }, true),
+    headTooLarge: (stream) => stream.respond({ status: 431, headers: [] }, true),
     malformed: (stream, { rule }) => {
       this.events.push(`malformed: ${rule}`)
-      stream.respond({ status: 400, fields: [] }, true)
+      stream.respond({ status: 400, headers: [] }, true)
     },
     peerGoAway: (code) => void this.events.push(`going away ${code}`),
     closed: (cause) => {
@@ -93,7 +93,7 @@ abstract class Script {
   protected handler(id: () => number): StreamHandler {
     const note = (...words: unknown[]) => void this.events.push([id(), ...words].join(' '))
     return {
-      head: ({ status, fields }) => note(status, ...fields),
+      head: ({ status, headers }) => note(status, ...headers),
       data: (bytes) => {
         this.pieces.push(bytes)
         note('data', bytes.length > 20 ? bytes.length : Buffer.from(bytes).toString('latin1'))
@@ -161,7 +161,7 @@ export class ScriptedClient extends Script {
 
   /** Sends a request. Only a POST has a body. */
   open(method = 'GET'): this {
-    const head = { method, scheme: 'http', path: '/', fields: [] }
+    const head = { method, scheme: 'http', path: '/', headers: [] }
     const id = 2 * this.streams.size + 1
     const stream = this.connection.open(
       head,

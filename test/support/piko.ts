@@ -8,9 +8,9 @@ import {
   agentHttpConfig,
   agentNetworkConfig,
   agentTcpConfig,
-  httpAgent,
-  networkAgent,
-  tcpAgent,
+  fromHttpConfig,
+  fromNetworkConfig,
+  fromTcpConfig,
 } from '../../src/agent/settings.ts'
 import { loadConfig } from '../../src/config/read/load-config.ts'
 import { serverConfig } from '../../src/server/settings.ts'
@@ -137,7 +137,7 @@ export async function startAgent(
   const argv = agentArguments(upstream, flags)
   const config = loadConfig(agentHttpConfig, { argv })
   const addr = `${scheme}127.0.0.1:${service.port}`
-  return runAgent(httpAgent(config, [{ endpointId, addr }]), upstream)
+  return runAgent(fromHttpConfig(config, [{ endpointId, addr }]), upstream)
 }
 
 export interface AgentOfOptions {
@@ -182,7 +182,7 @@ export async function startTcpAgent(
   const argv = agentArguments(upstream, flags)
   const config = loadConfig(agentTcpConfig, { argv })
   const addr = `127.0.0.1:${service.port}`
-  return runAgent(tcpAgent(config, { endpointId, addr }, protocol), upstream)
+  return runAgent(fromTcpConfig(config, { endpointId, addr }, protocol), upstream)
 }
 
 /** Starts an agent for a network with these entries of `allow`. It is shut down after the test. */
@@ -201,7 +201,7 @@ export function networkConfig(
   { endpointId = ENDPOINT, flags = [] }: Omit<AgentOptions, 'scheme'> = {},
 ): AgentConfig {
   const argv = agentArguments(upstream, ['--allow', allow.join(), ...flags])
-  return networkAgent(loadConfig(agentNetworkConfig, { argv }), endpointId)
+  return fromNetworkConfig(loadConfig(agentNetworkConfig, { argv }), endpointId)
 }
 
 function agentArguments(upstream: HostPort, flags: readonly string[]): string[] {

@@ -5,17 +5,19 @@ import { RECORDS_KEY, FEATURES_KEY } from '../../src/cluster/node.ts'
 import { RecordingLogger } from './recording-logger.ts'
 import { RecordFiles } from '../../src/server/records/record-files.ts'
 import { defineRecordKind, recordHandler } from '../../src/server/records/record-kind.ts'
-import { DELETIONS_KEPT_MS } from '../../src/server/records/record-set.ts'
+import { TOMBSTONE_TTL_MS } from '../../src/server/records/record-set.ts'
 import { RecordStore, type RecordStoreOptions } from '../../src/server/records/record-store.ts'
-import { shaped } from '../../src/std/shape.ts'
+import { shapeValidator } from '../../src/std/shape.ts'
 import { FakeCalls } from './fake-calls.ts'
 
-export const kindOf = (name: string, parse: (value: unknown) => object | undefined = shaped({})) =>
-  defineRecordKind({ name, parse, budget: 10_000 })
+export const kindOf = (
+  name: string,
+  parse: (value: unknown) => object | undefined = shapeValidator({}),
+) => defineRecordKind({ name, parse, budget: 10_000 })
 export const [TENANT, BLOCK] = [kindOf('tenant'), kindOf('block')]
-export const KINDS = [TENANT, BLOCK, kindOf('revocation', shaped({ sinceMs: 'integer' }))]
+export const KINDS = [TENANT, BLOCK, kindOf('revocation', shapeValidator({ sinceMs: 'integer' }))]
 
-export const LONG_MS = DELETIONS_KEPT_MS + 60_000
+export const LONG_MS = TOMBSTONE_TTL_MS + 60_000
 
 interface NodeOptions extends Partial<RecordStoreOptions> {
   readonly folder?: string
@@ -75,7 +77,7 @@ export class FakeCluster {
     this.gossip()
     onTestFinished(async () => {
       this.cut(nodeId)
-      for (const id of this.members.keys()) table.unreachable(id, 0)
+      for (const id of this.members.keys()) table.markUnreachable(id, 0)
       await records.close()
       options.database?.close()
     })
@@ -87,7 +89,7 @@ export class FakeCluster {
     const records = this.add(nodeId, options)
     await records.load()
     records.start()
-    await records.settle()
+    await records.finishStartup()
     return records
   }
 
@@ -105,8 +107,8 @@ export class FakeCluster {
     for (const [id, { table }] of this.members) {
       for (const [other, { keys }] of this.members) {
         if (other === id || cutOff.has(id) || cutOff.has(other)) continue
-        if (table.node(other) === undefined) table.joined(other, '', 0)
-        for (const [key, value] of keys) table.upserted(other, key, value, 0)
+        if (table.node(other) === undefined) table.addNode(other, '', 0)
+        for (const [key, value] of keys) table.upsertKey(other, key, value, 0)
       }
     }
   }

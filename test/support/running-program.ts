@@ -37,7 +37,7 @@ export class RunningProgram {
     })
     this.read('stdout')
     this.read('stderr')
-    this.ended = this.waitForEnd()
+    this.ended = this.waitForExit()
     onTestFinished(async () => {
       this.child.kill('SIGKILL')
       await this.ended
@@ -83,7 +83,7 @@ export class RunningProgram {
     })
   }
 
-  private async waitForEnd(): Promise<ProgramEnd> {
+  private async waitForExit(): Promise<ProgramEnd> {
     const [code, signal] = (await once(this.child, 'close')) as [number | null, string | null]
     return { code, signal, ...this.output }
   }

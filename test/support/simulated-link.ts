@@ -1,6 +1,6 @@
 import { seededRandom } from '../../src/std/prng.ts'
 import type { Random } from '../../src/std/prng.ts'
-import { DEFAULT_SESSION_CONFIG, WATCHFUL_KEEP_ALIVE } from '../../src/yamux/config.ts'
+import { DEFAULT_SESSION_CONFIG, FAST_KEEP_ALIVE } from '../../src/yamux/config.ts'
 import type { SessionConfig } from '../../src/yamux/config.ts'
 import { HEADER_BYTES, INITIAL_WINDOW_BYTES, TypeAndFlags } from '../../src/yamux/frame.ts'
 import { Session } from '../../src/yamux/session.ts'
@@ -126,9 +126,9 @@ export class SimulatedLink {
 
   constructor(shape: LinkShape) {
     const both = { ...DEFAULT_SESSION_CONFIG, acceptStreams: true, rttIntervalMs: 30_000 }
-    const watchful = shape.goLike === true ? {} : WATCHFUL_KEEP_ALIVE.server
+    const watchful = shape.goLike === true ? {} : FAST_KEEP_ALIVE.server
     const server = { ...both, ...watchful, role: 'server', ...shape.config } as const
-    const client = { ...both, ...WATCHFUL_KEEP_ALIVE.listener, role: 'client' } as const
+    const client = { ...both, ...FAST_KEEP_ALIVE.listener, role: 'client' } as const
     const random = seededRandom(shape.seed ?? 1)
     this.node = new LinkEnd(this.queue, shape, server, random)
     this.agent = new LinkEnd(this.queue, shape, client, random)

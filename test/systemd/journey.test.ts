@@ -5,7 +5,7 @@ import { basename, join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { sha256 } from '../../scripts/release/archive.ts'
 import { buildExecutables } from '../../scripts/release/executables.ts'
-import { shellWord } from '../../src/std/shell-word.ts'
+import { shellQuote } from '../../src/std/shell-quote.ts'
 import { VERSION } from '../../src/std/version.ts'
 import { releases } from '../releases/releases.ts'
 import { startShared } from '../support/clean-up.ts'
@@ -235,21 +235,24 @@ describe('a node set up by piko init, with agents from the one-line installer', 
 })
 
 describe('other ways to install a systemd service', () => {
-  test.each([`/srv/closed/it's 100% $HOME`, `${HOME}/piko`])('piko install works for a node configured in %s', async (dir) => {
-    const host = pumps['pump-17']
-    const label = String.raw`a=%n $PATH "b" \n;`
-    const output = await host.must(`dir=${shellWord(dir)}
+  test.each([`/srv/closed/it's 100% $HOME`, `${HOME}/piko`])(
+    'piko install works for a node configured in %s',
+    async (dir) => {
+      const host = pumps['pump-17']
+      const label = String.raw`a=%n $PATH "b" \n;`
+      const output = await host.must(`dir=${shellQuote(dir)}
       mkdir -p "$dir/keys"; chmod -R go= "$dir/.."; cd "$dir"; umask 077
       openssl rand -hex 32 > keys/secret
       printf 'state_dir: state\\ncluster: { secret_file: keys/secret }\\n' > server.yaml
       piko install server --config.path server.yaml --workers 2 --admin.bind-addr 127.0.0.1:8002
       piko admin block kept --for 1h; systemctl restart piko-server; piko status blocks; ls state
-      piko install agent http text 8080 --labels ${shellWord(label)}
+      piko install agent http text 8080 --labels ${shellQuote(label)}
       tr '\\0' '\\n' < /proc/${mainPid('piko-agent@text')}/cmdline
       piko uninstall agent --name text; piko uninstall server`)
-    expect(output).toMatch(/kept[^]*records\./)
-    expect(output).toContain(`\n--labels=${label}\n`)
-  })
+      expect(output).toMatch(/kept[^]*records\./)
+      expect(output).toContain(`\n--labels=${label}\n`)
+    },
+  )
 
   test.each([
     [
@@ -268,14 +271,17 @@ describe('other ways to install a systemd service', () => {
   test.each([
     ['current', readFileSync(file, 'utf8')],
     ['0.3.0', String(execFileSync('git', ['show', `${commit}:${file}`]))],
-  ])('a manually copied unit file (%s) works, and piko install takes over its state', async (_name, unit) => {
-    const host = pumps['pump-18']
-    host.save('/etc/systemd/system/piko-server.service', unit)
-    host.save('/etc/piko/server.yaml', 'admin: { bind_addr: 127.0.0.1:8002 }\n')
-    await host.must('systemctl daemon-reload; systemctl enable --now piko-server')
-    await eventually(async () => host.must('piko admin block kept --for 1h'))
-    await host.must('piko install server --config.path /etc/piko/server.yaml')
-    expect(await host.must('piko status blocks')).toContain('kept')
-    await host.must('piko uninstall server; userdel piko-server; rm -r /var/lib/{private/,}piko')
-  })
+  ])(
+    'a manually copied unit file (%s) works, and piko install takes over its state',
+    async (_name, unit) => {
+      const host = pumps['pump-18']
+      host.save('/etc/systemd/system/piko-server.service', unit)
+      host.save('/etc/piko/server.yaml', 'admin: { bind_addr: 127.0.0.1:8002 }\n')
+      await host.must('systemctl daemon-reload; systemctl enable --now piko-server')
+      await eventually(async () => host.must('piko admin block kept --for 1h'))
+      await host.must('piko install server --config.path /etc/piko/server.yaml')
+      expect(await host.must('piko status blocks')).toContain('kept')
+      await host.must('piko uninstall server; userdel piko-server; rm -r /var/lib/{private/,}piko')
+    },
+  )
 })

@@ -1,8 +1,8 @@
 import { graph, heatmap, stat } from './panels.ts'
-import { pikoDashboard } from './piko-dashboard.ts'
+import { buildPikoDashboard } from './piko-dashboard.ts'
 import { quantile, rate, series, sumBy } from './queries.ts'
 
-const ENDPOINT = 'endpoint=~"$endpoint"'
+const ENDPOINT_MATCHER = 'endpoint=~"$endpoint"'
 
 /** Builds a query that sums an expression by endpoint, across all agents. */
 const perEndpoint = (expression: string) => ({
@@ -10,18 +10,19 @@ const perEndpoint = (expression: string) => ({
 })
 
 /** Restricts a metric that nodes also export to agent instances. */
-const ofAgents = (expression: string) =>
+const onlyAgents = (expression: string) =>
   `${expression} and on (job, instance) ${series('piko_agent_listeners_on_one_node')}`
 
-const REQUESTS = `sum(${rate('piko_agent_requests_total', ENDPOINT)})`
-const SERVER_ERRORS = rate('piko_agent_requests_total', `${ENDPOINT}, status=~"5.."`)
-const TUNNELS = series('piko_agent_connected_tunnels', ENDPOINT)
-const LATENCY = rate('piko_agent_request_latency_seconds_bucket', ENDPOINT)
+const REQUESTS = `sum(${rate('piko_agent_requests_total', ENDPOINT_MATCHER)})`
+const SERVER_ERRORS = rate('piko_agent_requests_total', `${ENDPOINT_MATCHER}, status=~"5.."`)
+const TUNNELS = series('piko_agent_connected_tunnels', ENDPOINT_MATCHER)
+const LATENCY = rate('piko_agent_request_latency_seconds_bucket', ENDPOINT_MATCHER)
 
-const NOW = [
+const SUMMARY_PANELS = [
   stat({
     title: 'Agents',
-    description: 'Number of agents that Prometheus scrapes. Agents expose metrics only if ' +
+    description:
+      'Number of agents that Prometheus scrapes. Agents expose metrics only if ' +
       'server.enabled is set.',
     unit: 'short',
     queries: { agents: `count(${series('piko_agent_listeners_on_one_node')})` },
@@ -47,7 +48,9 @@ const NOW = [
     title: 'Services down',
     description: 'Services that an agent could not connect to on its last attempt.',
     unit: 'short',
-    queries: { services: `count(${series('piko_agent_service_up', ENDPOINT)} == 0) or vector(0)` },
+    queries: {
+      services: `count(${series('piko_agent_service_up', ENDPOINT_MATCHER)} == 0) or vector(0)`,
+    },
     steps: [['green'], ['red', 1]],
   }),
   stat({
@@ -58,30 +61,28 @@ const NOW = [
   }),
   stat({
     title: 'Server errors',
-    description:
-      'Percentage of requests with a 5xx status, from either the service or the agent.',
+    description: 'Percentage of requests with a 5xx status, from either the service or the agent.',
     unit: 'percentunit',
     queries: {
       errors: `(sum(${SERVER_ERRORS}) or vector(0)) / ${REQUESTS}`,
     },
     steps: [['green'], ['yellow', 0.01], ['red', 0.05]],
-    none: 'idle',
+    noDataText: 'idle',
     decimals: 2,
   }),
   stat({
     title: 'p99 latency',
-    description:
-      '99th percentile of the time that a service takes to send its complete response.',
+    description: '99th percentile of the time that a service takes to send its complete response.',
     unit: 's',
     queries: { p99: quantile(0.99, LATENCY) },
-    none: 'idle',
+    noDataText: 'idle',
   }),
   stat({
     title: 'On one node only',
     description:
       'Listeners whose tunnels all go to the same node even though the cluster has others, ' +
-        'so losing that node would interrupt them. The load balancer in front of port 8001 ' +
-        'keeps choosing the same node.',
+      'so losing that node would interrupt them. The load balancer in front of port 8001 ' +
+      'keeps choosing the same node.',
     unit: 'short',
     queries: { listeners: `sum(${series('piko_agent_listeners_on_one_node')})` },
     steps: [['green'], ['yellow', 1]],
@@ -99,10 +100,10 @@ const CONNECTION_PANELS = [
     title: 'Reconnects',
     description:
       'Tunnels reopened per minute after a lost connection. Some are normal during a rolling ' +
-        "update. A steady rate points to a load balancer's idle timeout or an unreliable " +
-        'network.',
+      "update. A steady rate points to a load balancer's idle timeout or an unreliable " +
+      'network.',
     unit: 'cpm',
-    queries: perEndpoint(`60 * ${rate('piko_agent_reconnects_total', ENDPOINT)}`),
+    queries: perEndpoint(`60 * ${rate('piko_agent_reconnects_total', ENDPOINT_MATCHER)}`),
   }),
   graph({
     title: 'RTT to nodes',
@@ -118,30 +119,31 @@ const SERVICE_PANELS = [
     title: 'Services reachable',
     description:
       "Percentage of an endpoint's agents that could connect to the service on their last " +
-        'attempt.',
+      'attempt.',
     unit: 'percentunit',
-    queries: { '{{endpoint}}': `avg by (endpoint) (${series('piko_agent_service_up', ENDPOINT)})` },
+    queries: {
+      '{{endpoint}}': `avg by (endpoint) (${series('piko_agent_service_up', ENDPOINT_MATCHER)})`,
+    },
     max: 1,
   }),
   graph({
     title: 'Requests by endpoint',
     description: 'Completed requests per second.',
     unit: 'reqps',
-    queries: perEndpoint(rate('piko_agent_requests_total', ENDPOINT)),
+    queries: perEndpoint(rate('piko_agent_requests_total', ENDPOINT_MATCHER)),
   }),
   graph({
     title: 'Requests by status',
     description:
       'The status returned by the service, or by the agent itself, such as 502 when the ' +
-        'service is down.',
+      'service is down.',
     unit: 'reqps',
-    queries: { '{{status}}': sumBy('status', rate('piko_agent_requests_total', ENDPOINT)) },
+    queries: { '{{status}}': sumBy('status', rate('piko_agent_requests_total', ENDPOINT_MATCHER)) },
     isStacked: true,
   }),
   heatmap({
     title: 'Latency',
-    description:
-      'Distribution of service latency, measured to the last byte of the response.',
+    description: 'Distribution of service latency, measured to the last byte of the response.',
     unit: 's',
     buckets: sumBy('le', LATENCY),
   }),
@@ -149,16 +151,15 @@ const SERVICE_PANELS = [
     title: 'p99 latency by endpoint',
     description:
       'Compare with the p99 latency on the Overview dashboard. The difference is network ' +
-        'time between client, node and agent.',
+      'time between client, node and agent.',
     unit: 's',
     queries: { '{{endpoint}}': quantile(0.99, LATENCY, 'le, endpoint') },
   }),
   graph({
     title: 'In flight',
-    description:
-      'Requests in flight. A steady rise means that a service has stopped responding.',
+    description: 'Requests in flight. A steady rise means that a service has stopped responding.',
     unit: 'short',
-    queries: perEndpoint(series('piko_agent_requests_in_flight', ENDPOINT)),
+    queries: perEndpoint(series('piko_agent_requests_in_flight', ENDPOINT_MATCHER)),
   }),
 ]
 
@@ -167,7 +168,7 @@ const TCP_PANELS = [
     title: 'TCP connections',
     description: 'Open connections to TCP endpoints.',
     unit: 'short',
-    queries: perEndpoint(series('piko_agent_tcp_connections_in_flight', ENDPOINT)),
+    queries: perEndpoint(series('piko_agent_tcp_connections_in_flight', ENDPOINT_MATCHER)),
     span: 12,
   }),
   graph({
@@ -177,11 +178,11 @@ const TCP_PANELS = [
     queries: {
       '{{endpoint}}: to the service': sumBy(
         'endpoint',
-        rate('piko_agent_tcp_received_bytes_total', ENDPOINT),
+        rate('piko_agent_tcp_received_bytes_total', ENDPOINT_MATCHER),
       ),
       '{{endpoint}}: to clients': sumBy(
         'endpoint',
-        rate('piko_agent_tcp_sent_bytes_total', ENDPOINT),
+        rate('piko_agent_tcp_sent_bytes_total', ENDPOINT_MATCHER),
       ),
     },
     span: 12,
@@ -193,28 +194,29 @@ const PROCESS_PANELS = [
     title: 'Event loop utilization',
     description:
       'Percentage of time that the event loop is busy. Near 100 %, requests start to queue, ' +
-        'so add agents.',
+      'so add agents.',
     unit: 'percentunit',
-    queries: { '{{instance}}': ofAgents(rate('piko_event_loop_busy_seconds_total')) },
+    queries: { '{{instance}}': onlyAgents(rate('piko_event_loop_busy_seconds_total')) },
     max: 1,
     steps: [['transparent'], ['yellow', 0.7], ['red', 0.9]],
   }),
   graph({
     title: 'Memory',
-    description: "Resident memory of each agent, which is what a container's memory limit applies to.",
+    description:
+      "Resident memory of each agent, which is what a container's memory limit applies to.",
     unit: 'bytes',
-    queries: { '{{instance}}': ofAgents(series('process_resident_memory_bytes')) },
+    queries: { '{{instance}}': onlyAgents(series('process_resident_memory_bytes')) },
   }),
   graph({
     title: 'Versions',
     description: 'Agents by version. Nodes are compatible with both older and newer agents.',
     unit: 'short',
-    queries: { '{{version}}': `count by (version) (${ofAgents(series('piko_build_info'))})` },
+    queries: { '{{version}}': `count by (version) (${onlyAgents(series('piko_build_info'))})` },
     isStacked: true,
   }),
 ]
 
-export const agents = pikoDashboard({
+export const agents = buildPikoDashboard({
   uid: 'piko-agents',
   title: 'Piko / Agents',
   description: 'Are the agents connected, and are their services responding?',
@@ -224,7 +226,7 @@ export const agents = pikoDashboard({
     Endpoint: 'label_values(piko_agent_connected_tunnels{job=~"$job"}, endpoint)',
   },
   rows: {
-    '': NOW,
+    '': SUMMARY_PANELS,
     'Connection to the nodes': CONNECTION_PANELS,
     Services: SERVICE_PANELS,
     'TCP endpoints': TCP_PANELS,

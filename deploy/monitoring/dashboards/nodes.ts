@@ -1,12 +1,12 @@
-import { graph, matrix, table, yesOrNo } from './panels.ts'
-import { pikoDashboard } from './piko-dashboard.ts'
-import { byNode, rate, series, sumBy } from './queries.ts'
+import { graph, matrix, table, mapBoolean } from './panels.ts'
+import { buildPikoDashboard } from './piko-dashboard.ts'
+import { withNodeId, rate, series, sumBy } from './queries.ts'
 
 /** Builds a query with one series per node, labelled with the node id. */
-const eachNode = (expression: string) => ({ '{{node_id}}': byNode(expression) })
+const perNode = (expression: string) => ({ '{{node_id}}': withNodeId(expression) })
 
 /** Reduces an expression to one value per node, dropping labels that would split table rows. */
-const nodeValue = (expression: string) => `max by (node_id, instance) (${byNode(expression)})`
+const nodeValue = (expression: string) => `max by (node_id, instance) (${withNodeId(expression)})`
 
 const TUNNELS = series('piko_upstreams_connected_upstreams')
 
@@ -30,19 +30,20 @@ const RELAYS = [
 const CLUSTER_PANELS = [
   table({
     title: 'Nodes',
-    description: 'All nodes that Prometheus scrapes. A draining node finishes its in-flight requests ' +
+    description:
+      'All nodes that Prometheus scrapes. A draining node finishes its in-flight requests ' +
       'and stops.',
     labels: { node_id: 'Node', instance: 'Instance' },
     columns: [
       {
         name: 'Ready',
         query: nodeValue(series('piko_node_ready')),
-        mappings: [yesOrNo(['yes', 'green'], ['no', 'red'])],
+        mappings: [mapBoolean(['yes', 'green'], ['no', 'red'])],
       },
       {
         name: 'Draining',
         query: nodeValue(series('piko_node_draining')),
-        mappings: [yesOrNo(['yes', 'yellow'], ['no', 'text'])],
+        mappings: [mapBoolean(['yes', 'yellow'], ['no', 'text'])],
       },
       {
         name: 'Uptime',
@@ -57,9 +58,9 @@ const CLUSTER_PANELS = [
     title: 'Cluster size seen by each node',
     description:
       'The number of active nodes that each node sees. The lines should overlap. If they ' +
-        'diverge for more than a minute, the cluster is partitioned.',
+      'diverge for more than a minute, the cluster is partitioned.',
     unit: 'short',
-    queries: eachNode(series('piko_cluster_nodes', 'status="active"')),
+    queries: perNode(series('piko_cluster_nodes', 'status="active"')),
     span: 6,
   }),
   graph({
@@ -76,9 +77,9 @@ const CLUSTER_PANELS = [
     title: 'Problems',
     description:
       'Nodes that report a problem, by problem code. Run "piko status problems" for causes ' +
-        'and fixes.',
+      'and fixes.',
     unit: 'short',
-    queries: { '{{code}}': sumBy('code', byNode(series('piko_problem'))) },
+    queries: { '{{code}}': sumBy('code', withNodeId(series('piko_problem'))) },
     span: 24,
   }),
 ]
@@ -88,13 +89,13 @@ const TUNNEL_PANELS = [
     title: 'Tunnels by node',
     description: 'Tunnels from agents and SDK programs. upstream.rebalance spreads them evenly.',
     unit: 'short',
-    queries: eachNode(TUNNELS),
+    queries: perNode(TUNNELS),
   }),
   graph({
     title: 'Tunnel imbalance',
     description:
       'Tunnels on the most loaded node, divided by the average. 1 is perfectly balanced. ' +
-        'Above 2, one node has twice its fair share, so enable upstream.rebalance.',
+      'Above 2, one node has twice its fair share, so enable upstream.rebalance.',
     unit: 'short',
     queries: {
       skew: `max(${TUNNELS}) / avg(${TUNNELS})`,
@@ -106,13 +107,13 @@ const TUNNEL_PANELS = [
     description:
       "Requests and connections in flight on each node's tunnels, including relayed ones.",
     unit: 'short',
-    queries: eachNode(series('piko_upstreams_open_streams')),
+    queries: perNode(series('piko_upstreams_open_streams')),
   }),
   matrix({
     title: 'Relays between nodes',
     description:
       'Requests per second that one node (row) relayed to another (column) because it has no ' +
-        'local tunnel for the endpoint.',
+      'local tunnel for the endpoint.',
     unit: 'reqps',
     query: sumBy('from, node_id', RELAYS),
     row: 'from',
@@ -122,10 +123,10 @@ const TUNNEL_PANELS = [
     title: 'Client requests by node',
     description:
       'The traffic that the load balancer sends to each node. A node with no requests is out ' +
-        'of rotation.',
+      'of rotation.',
     unit: 'reqps',
     queries: {
-      '{{node_id}}': byNode(sumBy('job, instance', rate('piko_proxy_requests_total'))),
+      '{{node_id}}': withNodeId(sumBy('job, instance', rate('piko_proxy_requests_total'))),
     },
     span: 12,
   }),
@@ -136,9 +137,9 @@ const PROCESS_PANELS = [
     title: 'Event loop utilization',
     description:
       "Percentage of time that the event loop is busy, which is the measure of a node's " +
-        'capacity. Near 100 %, requests start to queue. Add nodes above 70 %.',
+      'capacity. Near 100 %, requests start to queue. Add nodes above 70 %.',
     unit: 'percentunit',
-    queries: eachNode(rate('piko_event_loop_busy_seconds_total')),
+    queries: perNode(rate('piko_event_loop_busy_seconds_total')),
     max: 1,
     steps: [['transparent'], ['yellow', 0.7], ['red', 0.9]],
   }),
@@ -146,30 +147,31 @@ const PROCESS_PANELS = [
     title: 'Event loop delay',
     description: '99th percentile of timer delay. Each request waits about this long.',
     unit: 's',
-    queries: eachNode(series('nodejs_eventloop_lag_p99_seconds')),
+    queries: perNode(series('nodejs_eventloop_lag_p99_seconds')),
     steps: [['transparent'], ['yellow', 0.1]],
   }),
   graph({
     title: 'CPU',
     description:
       'CPU cores in use. This can exceed event loop utilization because of garbage ' +
-        'collection and TLS handshakes.',
+      'collection and TLS handshakes.',
     unit: 'short',
-    queries: eachNode(rate('process_cpu_seconds_total')),
+    queries: perNode(rate('process_cpu_seconds_total')),
   }),
   graph({
     title: 'Memory',
-    description: "Resident memory of the process, which is what a container's memory limit applies to.",
+    description:
+      "Resident memory of the process, which is what a container's memory limit applies to.",
     unit: 'bytes',
-    queries: eachNode(series('process_resident_memory_bytes')),
+    queries: perNode(series('process_resident_memory_bytes')),
   }),
   graph({
     title: 'Heap in use',
     description:
       'Heap usage as a percentage of the limit. The process crashes at 100 %. Raise the ' +
-        'limit with NODE_OPTIONS=--max-old-space-size.',
+      'limit with NODE_OPTIONS=--max-old-space-size.',
     unit: 'percentunit',
-    queries: eachNode(
+    queries: perNode(
       `${series('nodejs_heap_size_used_bytes')} / ${series('piko_heap_limit_bytes')}`,
     ),
     max: 1,
@@ -177,10 +179,11 @@ const PROCESS_PANELS = [
   }),
   graph({
     title: 'File descriptors in use',
-    description: 'Open file descriptors as a percentage of the limit (ulimit -n). Each tunnel and ' +
+    description:
+      'Open file descriptors as a percentage of the limit (ulimit -n). Each tunnel and ' +
       'connection uses one.',
     unit: 'percentunit',
-    queries: eachNode(`${series('process_open_fds')} / ${series('process_max_fds')}`),
+    queries: perNode(`${series('process_open_fds')} / ${series('process_max_fds')}`),
     max: 1,
     steps: [['transparent'], ['yellow', 0.8], ['red', 0.95]],
   }),
@@ -191,34 +194,36 @@ const GOSSIP_PANELS = [
     title: 'Gossip traffic',
     description:
       'UDP gossip traffic sent by each node. It grows with the cluster size and the rate of ' +
-        'changes.',
+      'changes.',
     unit: 'Bps',
-    queries: eachNode(rate('piko_gossip_packet_bytes_outbound_total')),
+    queries: perNode(rate('piko_gossip_packet_bytes_outbound_total')),
   }),
   graph({
     title: 'Gossip entries by node',
-    description: 'The number of gossip keys that each node holds for the whole cluster. The lines ' +
+    description:
+      'The number of gossip keys that each node holds for the whole cluster. The lines ' +
       'overlap when all nodes have converged.',
     unit: 'short',
     queries: {
-      '{{node_id}}': byNode(sumBy('job, instance', series('piko_gossip_entries'))),
+      '{{node_id}}': withNodeId(sumBy('job, instance', series('piko_gossip_entries'))),
     },
   }),
   graph({
     title: 'Datagrams dropped',
     description:
       'Datagrams that were malformed, came from an unknown sender, or were encrypted with a ' +
-        'different cluster.secret. Steady drops mean that a node has the wrong secret or that ' +
-        'the port is exposed to untrusted hosts.',
+      'different cluster.secret. Steady drops mean that a node has the wrong secret or that ' +
+      'the port is exposed to untrusted hosts.',
     unit: 'pps',
-    queries: eachNode(rate('piko_gossip_packets_dropped_total')),
+    queries: perNode(rate('piko_gossip_packets_dropped_total')),
   }),
 ]
 
-export const nodes = pikoDashboard({
+export const nodes = buildPikoDashboard({
   uid: 'piko-nodes',
   title: 'Piko / Nodes',
-  description: 'Is the cluster partitioned, is the load balanced, and how much capacity does each node ' +
+  description:
+    'Is the cluster partitioned, is the load balanced, and how much capacity does each node ' +
     'have left?',
   variables: {
     Job: 'label_values(piko_node_info, job)',

@@ -1,5 +1,5 @@
 import { graph, heatmap, stat } from './panels.ts'
-import { pikoDashboard } from './piko-dashboard.ts'
+import { buildPikoDashboard } from './piko-dashboard.ts'
 import { quantile, rate, series, sumBy, topTen } from './queries.ts'
 
 const REQUESTS = `sum(${rate('piko_proxy_requests_total')})`
@@ -7,7 +7,7 @@ const REQUESTS = `sum(${rate('piko_proxy_requests_total')})`
 /**
  * Excludes client disconnects and rejected requests, which aren't failures of Piko or a service.
  */
-const FAILURES = 'reason!~"client_.*|refused"'
+const FAILURE_MATCHER = 'reason!~"client_.*|refused"'
 
 const LATENCY = rate('piko_proxy_request_latency_seconds_bucket')
 
@@ -19,12 +19,12 @@ const STATUS_COLORS = {
   '/^5/': 'semi-dark-red',
 }
 
-const NOW = [
+const SUMMARY_PANELS = [
   stat({
     title: 'Nodes',
     description:
       'Ready nodes, next to the nodes that the cluster knows about. A difference means that ' +
-        'a node is starting, stopping, down or not being scraped.',
+      'a node is starting, stopping, down or not being scraped.',
     unit: 'short',
     queries: {
       ready: `sum(${series('piko_node_ready')})`,
@@ -55,21 +55,21 @@ const NOW = [
     title: 'Failed',
     description:
       'Percentage of requests that did not get a complete response from a service, excluding ' +
-        'client disconnects and rejected requests. See "Errors by reason" for the causes.',
+      'client disconnects and rejected requests. See "Errors by reason" for the causes.',
     unit: 'percentunit',
-    queries: { failed: `sum(${rate('piko_proxy_errors_total', FAILURES)}) / ${REQUESTS}` },
+    queries: { failed: `sum(${rate('piko_proxy_errors_total', FAILURE_MATCHER)}) / ${REQUESTS}` },
     steps: [['green'], ['yellow', 0.01], ['red', 0.05]],
-    none: 'idle',
+    noDataText: 'idle',
     decimals: 2,
   }),
   stat({
     title: 'p99 latency',
     description:
       '99th percentile of the time to the last byte of the response, including the time ' +
-        'spent in services.',
+      'spent in services.',
     unit: 's',
     queries: { p99: quantile(0.99, LATENCY) },
-    none: 'idle',
+    noDataText: 'idle',
   }),
   stat({
     title: 'Certificates',
@@ -80,14 +80,14 @@ const NOW = [
       expiry: `min(${series('piko_tls_certificate_expiry_timestamp_seconds')}) - time()`,
     },
     steps: [['red'], ['yellow', 7 * 86_400], ['green', 21 * 86_400]],
-    none: 'no TLS',
+    noDataText: 'no TLS',
   }),
   stat({
     title: 'Retries denied',
     description:
       'Requests per second that failed without a retry because the retry budget (20 % of ' +
-        'requests) was exhausted. Any value above 0 means that many upstreams are failing at ' +
-        'once.',
+      'requests) was exhausted. Any value above 0 means that many upstreams are failing at ' +
+      'once.',
     unit: 'reqps',
     queries: { denied: `sum(${rate('piko_proxy_retries_total', 'result="denied"')})` },
     steps: [['green'], ['red', 0.01]],
@@ -97,7 +97,8 @@ const NOW = [
 const REQUEST_PANELS = [
   graph({
     title: 'Requests by status',
-    description: 'Completed requests. 499 means that the client disconnected before the response started.',
+    description:
+      'Completed requests. 499 means that the client disconnected before the response started.',
     unit: 'reqps',
     queries: { '{{status}}': sumBy('status', rate('piko_proxy_requests_total')) },
     isStacked: true,
@@ -107,8 +108,8 @@ const REQUEST_PANELS = [
     title: 'Errors by reason',
     description:
       'Requests that did not get a complete response from a service. no_upstreams: no agent ' +
-        'serves the endpoint. service_unreachable: the agent could not connect to its service. ' +
-        'See the access log for details.',
+      'serves the endpoint. service_unreachable: the agent could not connect to its service. ' +
+      'See the access log for details.',
     unit: 'reqps',
     queries: { '{{reason}}': sumBy('reason', rate('piko_proxy_errors_total')) },
     isStacked: true,
@@ -117,7 +118,7 @@ const REQUEST_PANELS = [
     title: 'In flight',
     description:
       'Requests and TCP connections in flight. A steady rise under constant traffic means ' +
-        'that services have stopped responding.',
+      'that services have stopped responding.',
     unit: 'short',
     queries: {
       requests: `sum(${series('piko_proxy_requests_in_flight')})`,
@@ -144,7 +145,7 @@ const REQUEST_PANELS = [
     title: 'Bytes',
     description:
       'Request bytes received from clients and response bytes sent to them, excluding TCP ' +
-        'endpoints.',
+      'endpoints.',
     unit: 'Bps',
     queries: {
       received: `sum(${rate('piko_proxy_request_size_bytes_sum')})`,
@@ -153,17 +154,19 @@ const REQUEST_PANELS = [
   }),
 ]
 
-const ENDPOINT = 'endpoint=~"$endpoint"'
+const ENDPOINT_MATCHER = 'endpoint=~"$endpoint"'
 
 const ENDPOINT_PANELS = [
   graph({
     title: 'Busiest endpoints',
     description:
       'The ten endpoints with the most requests. Endpoints without per-endpoint metrics are ' +
-        'grouped as "other".',
+      'grouped as "other".',
     unit: 'reqps',
     queries: {
-      '{{endpoint}}': topTen(sumBy('endpoint', rate('piko_endpoint_requests_total', ENDPOINT))),
+      '{{endpoint}}': topTen(
+        sumBy('endpoint', rate('piko_endpoint_requests_total', ENDPOINT_MATCHER)),
+      ),
     },
   }),
   graph({
@@ -172,10 +175,10 @@ const ENDPOINT_PANELS = [
     unit: 'reqps',
     queries: {
       '{{endpoint}}: {{reason}}': topTen(
-        sumBy('endpoint, reason', rate('piko_endpoint_errors_total', ENDPOINT)),
+        sumBy('endpoint, reason', rate('piko_endpoint_errors_total', ENDPOINT_MATCHER)),
       ),
     },
-    none: 'no errors',
+    noDataText: 'no errors',
   }),
   graph({
     title: 'Slowest endpoints',
@@ -185,7 +188,7 @@ const ENDPOINT_PANELS = [
       '{{endpoint}}': topTen(
         quantile(
           0.99,
-          rate('piko_endpoint_request_latency_seconds_bucket', ENDPOINT),
+          rate('piko_endpoint_request_latency_seconds_bucket', ENDPOINT_MATCHER),
           'le, endpoint',
         ),
       ),
@@ -213,7 +216,7 @@ const TCP_PANELS = [
   }),
 ]
 
-const TENANT_SHARE = [
+const TENANT_UTILIZATION = [
   series('piko_tenant_usage'),
   '/ on (job, instance, tenant, limit)',
   series('piko_tenant_limit'),
@@ -224,11 +227,11 @@ const LIMIT_PANELS = [
     title: 'Limits exceeded',
     description:
       'Requests and connections that were rejected or closed because of a limit, by setting. ' +
-        'Some are normal on the public Internet, but not for limits.max_buffered_bytes or ' +
-        'open_files.',
+      'Some are normal on the public Internet, but not for limits.max_buffered_bytes or ' +
+      'open_files.',
     unit: 'ops',
     queries: { '{{limit}}': `sum by (limit) (${rate('piko_limits_exceeded_total')}) > 0` },
-    none: 'no limit exceeded',
+    noDataText: 'no limit exceeded',
   }),
   graph({
     title: 'Rejected requests',
@@ -236,22 +239,23 @@ const LIMIT_PANELS = [
       'Requests that the proxy port rejected before routing, by the error returned to the client.',
     unit: 'reqps',
     queries: { '{{reason}}': sumBy('reason', rate('piko_proxy_refused_requests_total')) },
-    none: 'none rejected',
+    noDataText: 'none rejected',
   }),
   graph({
     title: 'Rejected tokens',
-    description: 'Requests and listeners that were rejected because of their token, by port and reason.',
+    description:
+      'Requests and listeners that were rejected because of their token, by port and reason.',
     unit: 'ops',
     queries: {
       '{{port}}: {{reason}}': sumBy('port, reason', rate('piko_auth_refusals_total')),
     },
-    none: 'none rejected',
+    noDataText: 'none rejected',
   }),
   graph({
     title: 'Retries',
     description:
       'Requests that were retried on another upstream after a failure, and retries that were ' +
-        'denied because the retry budget (20 % of requests) was exhausted.',
+      'denied because the retry budget (20 % of requests) was exhausted.',
     unit: 'reqps',
     queries: { '{{result}}': sumBy('result', rate('piko_proxy_retries_total')) },
     colors: { denied: 'semi-dark-red' },
@@ -267,17 +271,17 @@ const LIMIT_PANELS = [
     title: 'Tenants near their limits',
     description:
       'The ten highest tenant usages on any node, as a percentage of the limit. At 100 %, ' +
-        "the tenant's traffic is rejected.",
+      "the tenant's traffic is rejected.",
     unit: 'percentunit',
     queries: {
-      '{{tenant}}: {{limit}}': topTen(`max by (tenant, limit) (${TENANT_SHARE})`),
+      '{{tenant}}: {{limit}}': topTen(`max by (tenant, limit) (${TENANT_UTILIZATION})`),
     },
     steps: [['transparent'], ['yellow', 0.8], ['red', 1]],
-    none: 'no tenant has limits',
+    noDataText: 'no tenant has limits',
   }),
 ]
 
-export const overview = pikoDashboard({
+export const overview = buildPikoDashboard({
   uid: 'piko-overview',
   title: 'Piko / Overview',
   description: 'Are clients getting responses? If not, since when, on which endpoints, and why?',
@@ -287,7 +291,7 @@ export const overview = pikoDashboard({
     Endpoint: 'label_values(piko_endpoint_requests_total{job=~"$job"}, endpoint)',
   },
   rows: {
-    '': NOW,
+    '': SUMMARY_PANELS,
     Requests: REQUEST_PANELS,
     Endpoints: ENDPOINT_PANELS,
     'TCP endpoints': TCP_PANELS,

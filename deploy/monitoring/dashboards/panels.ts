@@ -44,7 +44,7 @@ export const DATA_SOURCE = { type: 'prometheus', uid: '${datasource}' } as const
 type Queries = Readonly<Record<string, string>>
 
 /** Threshold steps: each colour with the value at which it starts. The first has no value. */
-export type Steps = readonly (readonly [color: string, from?: number])[]
+export type ThresholdSteps = readonly (readonly [color: string, from?: number])[]
 
 interface PanelText {
   readonly title: string
@@ -56,9 +56,9 @@ interface PanelText {
 
 export interface StatOptions extends PanelText {
   readonly queries: Queries
-  readonly steps?: Steps
+  readonly steps?: ThresholdSteps
   /** The text to show when there is no data. */
-  readonly none?: string
+  readonly noDataText?: string
   readonly decimals?: number
 }
 
@@ -67,19 +67,27 @@ const STAT_COLUMNS = 3
 
 /** Builds a stat panel: the latest value, with a sparkline in the background. */
 export function stat(options: StatOptions): Builder<Panel> {
-  const { title, description, unit, queries, steps = [['text']], none = 'none', decimals } = options
+  const {
+    title,
+    description,
+    unit,
+    queries,
+    steps = [['text']],
+    noDataText = 'none',
+    decimals,
+  } = options
   const panel = new StatBuilder()
     .title(title)
     .description(description)
     .datasource(DATA_SOURCE)
     .unit(unit)
-    .noValue(none)
-    .mappings([valueless(none)])
+    .noValue(noDataText)
+    .mappings([mapNoValue(noDataText)])
     .thresholds(thresholds(steps))
     .colorMode(BigValueColorMode.Value)
     .graphMode(BigValueGraphMode.Area)
     .reduceOptions(new ReduceDataOptionsBuilder().calcs(['lastNotNull']))
-    .targets(targetsOf(queries))
+    .targets(buildTargets(queries))
     .span(STAT_COLUMNS)
     .height(4)
   return decimals === undefined ? panel : panel.decimals(decimals)
@@ -92,16 +100,26 @@ export interface GraphOptions extends PanelText {
   readonly isStacked?: boolean
   readonly max?: number
   /** Thresholds, drawn as dashed horizontal lines. */
-  readonly steps?: Steps
+  readonly steps?: ThresholdSteps
   /** The text to show when there is no data. */
-  readonly none?: string
+  readonly noDataText?: string
   /** Fixed series colours, keyed by a regular expression for the series name. */
   readonly colors?: Readonly<Record<string, string>>
 }
 
 /** Builds a time series panel. */
 export function graph(options: GraphOptions): Builder<Panel> {
-  const { title, description, unit, queries, span = 8, max, steps, none, colors = {} } = options
+  const {
+    title,
+    description,
+    unit,
+    queries,
+    span = 8,
+    max,
+    steps,
+    noDataText,
+    colors = {},
+  } = options
   const panel = new GraphBuilder()
     .title(title)
     .description(description)
@@ -115,21 +133,21 @@ export function graph(options: GraphOptions): Builder<Panel> {
     .tooltip(
       new VizTooltipOptionsBuilder().mode(TooltipDisplayMode.Multi).sort(SortOrder.Descending),
     )
-    .targets(targetsOf(queries))
+    .targets(buildTargets(queries))
     .span(span)
     .height(8)
   if (options.isStacked === true) {
     panel.stacking(new StackingConfigBuilder().mode(StackingMode.Normal).group('A'))
   }
   if (max !== undefined) panel.max(max)
-  if (none !== undefined) panel.noValue(none)
+  if (noDataText !== undefined) panel.noValue(noDataText)
   if (steps !== undefined) {
     const style = new GraphThresholdsStyleConfigBuilder().mode(GraphThresholdsStyleMode.Dashed)
     panel.thresholds(thresholds(steps)).thresholdsStyle(style)
   }
   for (const [names, color] of Object.entries(colors)) {
-    const fixed = { mode: FieldColorModeId.Fixed, fixedColor: color }
-    panel.overrideByRegexp(names, [{ id: 'color', value: fixed }])
+    const fixedColor = { mode: FieldColorModeId.Fixed, fixedColor: color }
+    panel.overrideByRegexp(names, [{ id: 'color', value: fixedColor }])
   }
   return panel
 }
@@ -183,13 +201,13 @@ export interface TableOptions extends Omit<PanelText, 'unit'> {
 
 /** Builds a table of instant queries, with one row per combination of labels. */
 export function table({ title, description, labels, columns }: TableOptions): Builder<Panel> {
-  const panel = tableOf({ title, description })
+  const panel = createTableBuilder({ title, description })
   const names: Record<string, string> = { ...labels }
   for (const [index, column] of columns.entries()) {
     const id = refId(index)
     const field = `Value #${id}`
     panel.withTarget(query(id, column.query, '').instant().format(PromQueryFormat.Table))
-    panel.overrideByName(column.name, formatOf(column))
+    panel.overrideByName(column.name, buildColumnOverrides(column))
     names[field] = column.name
   }
   const order = Object.fromEntries(Object.keys(names).map((name, index) => [name, index]))
@@ -207,7 +225,7 @@ export function matrix(
   options: PanelText & { readonly query: string; readonly row: string; readonly column: string },
 ): Builder<Panel> {
   const { row, column, unit } = options
-  return tableOf(options)
+  return createTableBuilder(options)
     .unit(unit)
     .withTarget(query('A', options.query, '').instant().format(PromQueryFormat.Table))
     .transformations([
@@ -218,7 +236,7 @@ export function matrix(
     ])
 }
 
-function tableOf({ title, description }: Omit<PanelText, 'unit'>): TableBuilder {
+function createTableBuilder({ title, description }: Omit<PanelText, 'unit'>): TableBuilder {
   return new TableBuilder()
     .title(title)
     .description(description)
@@ -229,7 +247,7 @@ function tableOf({ title, description }: Omit<PanelText, 'unit'>): TableBuilder 
     .height(8)
 }
 
-function formatOf({ unit = 'short', mappings }: Column): DynamicConfigValue[] {
+function buildColumnOverrides({ unit = 'short', mappings }: Column): DynamicConfigValue[] {
   const format: DynamicConfigValue[] = [{ id: 'unit', value: unit }]
   if (mappings !== undefined) {
     format.push(
@@ -241,7 +259,7 @@ function formatOf({ unit = 'short', mappings }: Column): DynamicConfigValue[] {
 }
 
 /** Builds a value mapping that shows 1 and 0 as coloured text. */
-export function yesOrNo(yes: readonly [string, string], no: readonly [string, string]) {
+export function mapBoolean(yes: readonly [string, string], no: readonly [string, string]) {
   const [yesText, yesColor] = yes
   const [noText, noColor] = no
   const options = {
@@ -252,18 +270,18 @@ export function yesOrNo(yes: readonly [string, string], no: readonly [string, st
 }
 
 /** Maps null and NaN to `text`. Ratios and quantiles are NaN when there are no requests. */
-function valueless(text: string): ValueMapping {
+function mapNoValue(text: string): ValueMapping {
   const options = { match: SpecialValueMatch.NullAndNan, result: { text, color: 'text' } }
   return { type: MappingType.SpecialValue, options }
 }
 
-function thresholds(steps: Steps): ThresholdsConfigBuilder {
+function thresholds(steps: ThresholdSteps): ThresholdsConfigBuilder {
   return new ThresholdsConfigBuilder()
     .mode(ThresholdsMode.Absolute)
     .steps(steps.map(([color, value = null]) => ({ color, value })))
 }
 
-function targetsOf(queries: Queries): DataqueryBuilder[] {
+function buildTargets(queries: Queries): DataqueryBuilder[] {
   return Object.entries(queries).map(([legend, expression], index) =>
     query(refId(index), expression, legend).range(),
   )

@@ -32,7 +32,7 @@ export interface DashboardOptions {
 }
 
 /** Builds a dashboard with the settings, links and variables common to all Piko dashboards. */
-export function pikoDashboard(options: DashboardOptions): Dashboard {
+export function buildPikoDashboard(options: DashboardOptions): Dashboard {
   const { uid, title, description, variables, rows } = options
   const dashboard = new DashboardBuilder(title)
     .uid(uid)

@@ -2,11 +2,11 @@
  * Label matchers for the dashboard's template variables. Every selector needs them, or it would
  * show more than the user selected.
  */
-const CHOSEN = 'job=~"$job", instance=~"$instance"'
+const VARIABLE_MATCHERS = 'job=~"$job", instance=~"$instance"'
 
 /** Builds a selector for a metric. `labels` holds extra matchers, such as `status="active"`. */
 export function series(metric: string, labels = ''): string {
-  return `${metric}{${CHOSEN}${labels === '' ? '' : `, ${labels}`}}`
+  return `${metric}{${VARIABLE_MATCHERS}${labels === '' ? '' : `, ${labels}`}}`
 }
 
 /** Builds a query for the per-second rate of a counter. */
@@ -23,12 +23,12 @@ export function topTen(expression: string): string {
 }
 
 /** Adds the `node_id` label to a node's series, which Prometheus identifies only by address. */
-export function byNode(expression: string): string {
+export function withNodeId(expression: string): string {
   const info = series('piko_node_info', 'node_id=~"$node"')
   return `${expression} * on (job, instance) group_left (node_id) ${info}`
 }
 
 /** Builds a histogram quantile query. To get one series per label value, add the label to `by`. */
-export function quantile(share: number, histogram: string, by = 'le'): string {
-  return `histogram_quantile(${share}, ${sumBy(by, histogram)})`
+export function quantile(fraction: number, histogram: string, by = 'le'): string {
+  return `histogram_quantile(${fraction}, ${sumBy(by, histogram)})`
 }

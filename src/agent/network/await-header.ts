@@ -9,20 +9,20 @@ import type { Stream, StreamHandler } from '../../yamux/session.ts'
  */
 export function awaitHeader(
   stream: Stream,
-  begin: (header: NetworkHeader) => StreamHandler | undefined,
+  onHeader: (header: NetworkHeader) => StreamHandler | undefined,
 ): void {
-  let held: Uint8Array | undefined
+  let buffered: Uint8Array | undefined
   const refuse = (): void => stream.reset('the stream names no target')
   stream.attach({
     data: (bytes) => {
-      held = held === undefined ? bytes : Buffer.concat([held, bytes])
-      const progress = decodeNetworkHeader(held, decodeLatin1)
-      if (progress.kind === 'violation') refuse()
-      if (progress.kind !== 'header') return
-      const { header, byteLength } = progress
+      buffered = buffered === undefined ? bytes : Buffer.concat([buffered, bytes])
+      const result = decodeNetworkHeader(buffered, decodeLatin1)
+      if (result.kind === 'violation') refuse()
+      if (result.kind !== 'header') return
+      const { header, byteLength } = result
       stream.consumed(byteLength)
-      const handler = begin(header)
-      if (held.length > byteLength) handler?.data(held.subarray(byteLength))
+      const handler = onHeader(header)
+      if (buffered.length > byteLength) handler?.data(buffered.subarray(byteLength))
     },
     end: refuse,
     drain: () => {},

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { NameResolver, SWEEP_MS } from './name-resolver.ts'
+import { NameResolver, SWEEP_INTERVAL_MS } from './name-resolver.ts'
 import { LOOKUPS_MAX } from './resolver-process.ts'
 
 /** Creates a resolver whose lookups are completed manually by the test. */
@@ -33,7 +33,7 @@ test('NameResolver: queries for one name share a lookup, which continues if the 
   ask('db', 'b')
   ask('db', 'c')
   cancel()
-  vi.advanceTimersByTime(SWEEP_MS)
+  vi.advanceTimersByTime(SWEEP_INTERVAL_MS)
   finish('db')
   expect([answered, running.size]).toEqual([['db', 'db'], 0])
 })
@@ -71,9 +71,9 @@ test('NameResolver: cancels abandoned lookups once no other lookup is running', 
   const { running, answered, ask, askMany, finish } = start()
   ask('slow', 'b')
   for (const cancel of askMany(200, 'a')) cancel()
-  vi.advanceTimersByTime(3 * SWEEP_MS)
+  vi.advanceTimersByTime(3 * SWEEP_INTERVAL_MS)
   finish('slow')
-  vi.advanceTimersByTime(SWEEP_MS)
+  vi.advanceTimersByTime(SWEEP_INTERVAL_MS)
   expect([answered, running.size]).toEqual([['slow'], 0])
 })
 
@@ -81,6 +81,6 @@ test('NameResolver: starts queued queries when the abandoned lookups ahead of th
   const { running, askMany } = start()
   const cancels = askMany(LOOKUPS_MAX / 2 + 1, 'a')
   for (const cancel of cancels.slice(0, -1)) cancel()
-  vi.advanceTimersByTime(SWEEP_MS)
+  vi.advanceTimersByTime(SWEEP_INTERVAL_MS)
   expect([...running.keys()]).toEqual([`a${LOOKUPS_MAX / 2}`])
 })

@@ -1,18 +1,18 @@
 import { type Addresses, LOOKUPS_MAX, type ResolverProcess } from './resolver-process.ts'
 
 /** How often the resolver tries to cancel abandoned lookups. */
-export const SWEEP_MS = 1_000
+export const SWEEP_INTERVAL_MS = 1_000
 
-interface Question {
+interface NameQuery {
   readonly name: string
-  readonly answer: (outcome: Addresses | Error) => void
+  readonly callback: (result: Addresses | Error) => void
 }
 
 /** One caller's usage. Exists while the caller holds a thread or is waiting for one. */
-interface Share {
+interface CallerUsage {
   /** Running lookups that this caller started, including those it has abandoned. */
   threads: number
-  readonly waiting: Set<Question>
+  readonly queued: Set<NameQuery>
 }
 
 /**
@@ -30,81 +30,81 @@ interface Share {
 export class NameResolver {
   private readonly process: Pick<ResolverProcess, 'lookup' | 'restart' | 'stop'>
   /** Maps each name with a running lookup to the queries waiting for it. */
-  private readonly running = new Map<string, Set<Question>>()
+  private readonly running = new Map<string, Set<NameQuery>>()
   /** Usage by caller, in round-robin order. */
-  private readonly shares = new Map<string, Share>()
-  private sweeper: NodeJS.Timeout | undefined
+  private readonly usageByCaller = new Map<string, CallerUsage>()
+  private sweepTimer: NodeJS.Timeout | undefined
 
   constructor(process: NameResolver['process']) {
     this.process = process
   }
 
   /** Calls `callback` once, asynchronously. Returns a function that cancels the query. */
-  resolve(name: string, caller: string, answer: Question['answer']): () => void {
-    const question = { name, answer }
-    const share = this.shares.get(caller) ?? { threads: 0, waiting: new Set() }
-    if (this.running.get(name)?.add(question) === undefined) {
-      share.waiting.add(question)
-      this.shares.set(caller, share)
-      this.serve(caller, share)
+  resolve(name: string, caller: string, callback: NameQuery['callback']): () => void {
+    const query = { name, callback }
+    const usage = this.usageByCaller.get(caller) ?? { threads: 0, queued: new Set() }
+    if (this.running.get(name)?.add(query) === undefined) {
+      usage.queued.add(query)
+      this.usageByCaller.set(caller, usage)
+      this.dispatch(caller, usage)
     }
     return () => {
-      if (share.waiting.delete(question)) this.serve(caller, share)
-      else if (this.running.get(name)?.delete(question) === true) this.sweepSoon()
+      if (usage.queued.delete(query)) this.dispatch(caller, usage)
+      else if (this.running.get(name)?.delete(query) === true) this.scheduleSweep()
     }
   }
 
   /** Stops the resolver process. Pending queries are never answered. */
   close(): void {
-    clearTimeout(this.sweeper)
+    clearTimeout(this.sweepTimer)
     this.running.clear()
-    this.shares.clear()
+    this.usageByCaller.clear()
     this.process.stop()
   }
 
-  private serveAll(): void {
-    for (const [caller, share] of Array.from(this.shares)) this.serve(caller, share)
+  private dispatchAll(): void {
+    for (const [caller, usage] of Array.from(this.usageByCaller)) this.dispatch(caller, usage)
   }
 
   /** Starts as many of a caller's queued lookups as its quota allows. */
-  private serve(caller: string, share: Share): void {
-    for (const question of share.waiting) {
-      if (this.running.get(question.name)?.add(question) === undefined) {
-        if (share.threads >= LOOKUPS_MAX - this.running.size) break
-        this.begin(question, share)
-        this.shares.delete(caller)
-        this.shares.set(caller, share)
+  private dispatch(caller: string, usage: CallerUsage): void {
+    for (const query of usage.queued) {
+      if (this.running.get(query.name)?.add(query) === undefined) {
+        if (usage.threads >= LOOKUPS_MAX - this.running.size) break
+        this.startLookup(query, usage)
+        this.usageByCaller.delete(caller)
+        this.usageByCaller.set(caller, usage)
       }
-      share.waiting.delete(question)
+      usage.queued.delete(query)
     }
-    if (share.threads === 0 && share.waiting.size === 0) this.shares.delete(caller)
+    if (usage.threads === 0 && usage.queued.size === 0) this.usageByCaller.delete(caller)
   }
 
-  private begin(question: Question, share: Share): void {
-    const questions = new Set([question])
-    this.running.set(question.name, questions)
-    share.threads += 1
-    this.process.lookup(question.name, (outcome) => {
-      if (this.running.get(question.name) !== questions) return
-      this.running.delete(question.name)
-      share.threads -= 1
-      for (const { answer } of questions) answer(outcome)
-      this.serveAll()
+  private startLookup(query: NameQuery, usage: CallerUsage): void {
+    const queries = new Set([query])
+    this.running.set(query.name, queries)
+    usage.threads += 1
+    this.process.lookup(query.name, (result) => {
+      if (this.running.get(query.name) !== queries) return
+      this.running.delete(query.name)
+      usage.threads -= 1
+      for (const { callback } of queries) callback(result)
+      this.dispatchAll()
     })
   }
 
-  private sweepSoon(): void {
-    this.sweeper ??= setTimeout(() => this.sweep(), SWEEP_MS).unref()
+  private scheduleSweep(): void {
+    this.sweepTimer ??= setTimeout(() => this.sweep(), SWEEP_INTERVAL_MS).unref()
   }
 
   private sweep(): void {
-    this.sweeper = undefined
+    this.sweepTimer = undefined
     const abandoned = [...this.running.values()].filter(({ size }) => size === 0).length
     if (abandoned === 0) return
-    if (abandoned < this.running.size) return this.sweepSoon()
+    if (abandoned < this.running.size) return this.scheduleSweep()
     this.process.restart()
     this.running.clear()
-    for (const share of this.shares.values()) share.threads = 0
-    this.serveAll()
+    for (const usage of this.usageByCaller.values()) usage.threads = 0
+    this.dispatchAll()
   }
 }

@@ -1,7 +1,7 @@
 import { isIP, Socket } from 'node:net'
 import type { Logger } from '../../log/logger.ts'
 import type {
-  Dialled,
+  DialCallback,
   ServiceDialer,
   SocketAddress,
   SocketDialer,
@@ -56,14 +56,15 @@ export class NetworkDialer implements ServiceDialer {
     this.options = options
   }
 
-  dial(target: SocketAddress, options: SocketOptions, done: Dialled): () => void {
+  dial(target: SocketAddress, options: SocketOptions, done: DialCallback): () => void {
     assert('host' in target, 'a target is a host and a port')
     let isCancelled = false
-    let cancel = this.findAddresses(target, (found) => {
+    let cancel = this.findAddresses(target, (resolved) => {
       if (isCancelled) return
-      const outcome = this.permitted(target, found)
-      if (outcome instanceof Error) done(outcome)
-      else cancel = this.dialer.dialResolved(outcome, target, options, this.entering(target, done))
+      const result = this.filterAllowed(target, resolved)
+      if (result instanceof Error) done(result)
+      else
+        cancel = this.dialer.dialResolved(result, target, options, this.withGateCheck(target, done))
     })
     return () => {
       isCancelled = true
@@ -75,18 +76,18 @@ export class NetworkDialer implements ServiceDialer {
    * Wraps `done` to register the socket with the gate. Checks the address again if the allowlist
    * changed during the dial.
    */
-  private entering(target: HostPort, done: Dialled): Dialled {
+  private withGateCheck(target: HostPort, done: DialCallback): DialCallback {
     const { gate, caller } = this.options
-    const checked = gate.allowed
-    return (outcome) => {
-      if (!(outcome instanceof Socket)) return done(outcome)
-      const address = outcome.remoteAddress ?? ''
-      if (gate.allowed !== checked && !gate.allowed.permits(target, address)) {
-        outcome.destroy()
-        return done(refusalOf(target))
+    const checkedAllowlist = gate.allowed
+    return (result) => {
+      if (!(result instanceof Socket)) return done(result)
+      const address = result.remoteAddress ?? ''
+      if (gate.allowed !== checkedAllowlist && !gate.allowed.permits(target, address)) {
+        result.destroy()
+        return done(createForbiddenError(target))
       }
-      gate.enter(outcome, { target, address, caller })
-      done(outcome)
+      gate.enter(result, { target, address, caller })
+      done(result)
     }
   }
 
@@ -94,31 +95,34 @@ export class NetworkDialer implements ServiceDialer {
    * Returns the allowed addresses or an error. The denial is the same whatever the name resolves
    * to, so it reveals nothing about the network.
    */
-  private permitted(target: HostPort, found: Addresses | Error): Addresses | Error {
+  private filterAllowed(target: HostPort, resolved: Addresses | Error): Addresses | Error {
     const { allowed } = this.options.gate
-    if (found instanceof Error && allowed.lists(target)) return found
-    const addresses = found instanceof Error ? [] : found
-    const permitted = addresses.filter(({ address }) => allowed.permits(target, address))
-    return permitted.length > 0 ? permitted : refusalOf(target)
+    if (resolved instanceof Error && allowed.matches(target)) return resolved
+    const addresses = resolved instanceof Error ? [] : resolved
+    const allowedAddresses = addresses.filter(({ address }) => allowed.permits(target, address))
+    return allowedAddresses.length > 0 ? allowedAddresses : createForbiddenError(target)
   }
 
   /** Resolves the target and calls `onResolved` asynchronously. Returns a cancel function. */
-  private findAddresses(target: HostPort, found: (outcome: Addresses | Error) => void): () => void {
+  private findAddresses(
+    target: HostPort,
+    onResolved: (result: Addresses | Error) => void,
+  ): () => void {
     const { gate, resolvers, caller } = this.options
     const { allowed } = gate
     const { host } = target
     const family = isIP(host)
     if (family !== 0 || !allowed.mayPermit(target)) {
-      queueMicrotask(() => found(family === 0 ? [] : [{ address: host, family }]))
+      queueMicrotask(() => onResolved(family === 0 ? [] : [{ address: host, family }]))
       return () => {}
     }
     // Each listed name gets its own thread quota, regardless of the caller.
-    if (allowed.listsExactly(target)) return resolvers.listed.resolve(host, host, found)
-    return resolvers.chosen.resolve(host, caller.replace(/^\S+/, clientNetwork), found)
+    if (allowed.matchesExactly(target)) return resolvers.listed.resolve(host, host, onResolved)
+    return resolvers.chosen.resolve(host, caller.replace(/^\S+/, clientNetwork), onResolved)
   }
 }
 
-function refusalOf(target: HostPort): ForbiddenDial {
-  const refusal = `the agent does not allow the target ${formatHostPort(target)}`
-  return new ForbiddenDial('forbidden', refusal)
+function createForbiddenError(target: HostPort): ForbiddenDial {
+  const message = `the agent does not allow the target ${formatHostPort(target)}`
+  return new ForbiddenDial('forbidden', message)
 }

@@ -4,14 +4,14 @@ import { abortSocket } from '../../net/socket/abort-socket.ts'
 import type { HostPort } from '../../std/host-port.ts'
 
 /** The network settings that can change without restarting the listener. */
-export interface NetworkList {
+export interface AllowlistSettings {
   readonly allow: readonly string[]
   /** If true, the allowlist entries are not sent to the nodes. */
   readonly withholdAllow: boolean
 }
 
 /** An open connection into the network: the requested target and the IP address it reached. */
-export interface Passage {
+export interface AdmittedConnection {
   readonly target: HostPort
   readonly address: string
   /** The caller, formatted as in TargetHeader. */
@@ -24,38 +24,38 @@ export interface Passage {
  * and health checks alike.
  */
 export class NetworkGate {
-  private readonly open = new Map<Socket, Passage>()
-  private readonly ended: (passage: Passage) => void
-  list: NetworkList
+  private readonly connections = new Map<Socket, AdmittedConnection>()
+  private readonly onRevoked: (connection: AdmittedConnection) => void
+  list: AllowlistSettings
   allowed: AllowList
 
   /** `onRevoked` is called for each connection that an allowlist change closes. */
-  constructor(list: NetworkList, ended: (passage: Passage) => void) {
+  constructor(list: AllowlistSettings, onRevoked: (connection: AdmittedConnection) => void) {
     this.list = list
     this.allowed = new AllowList(list.allow)
-    this.ended = ended
+    this.onRevoked = onRevoked
   }
 
   /**
    * Replaces the allowlist and resets connections it no longer allows. Returns true if the entries
    * changed.
    */
-  replace(list: NetworkList): boolean {
+  replace(list: AllowlistSettings): boolean {
     const isSame = list.allow.join() === this.list.allow.join()
     this.list = list
     if (isSame) return false
     this.allowed = new AllowList(list.allow)
-    for (const [socket, passage] of this.open) {
-      if (this.allowed.permits(passage.target, passage.address)) continue
-      this.open.delete(socket)
-      this.ended(passage)
+    for (const [socket, connection] of this.connections) {
+      if (this.allowed.permits(connection.target, connection.address)) continue
+      this.connections.delete(socket)
+      this.onRevoked(connection)
       abortSocket(socket)
     }
     return true
   }
 
-  enter(socket: Socket, passage: Passage): void {
-    this.open.set(socket, passage)
-    socket.once('close', () => this.open.delete(socket))
+  enter(socket: Socket, connection: AdmittedConnection): void {
+    this.connections.set(socket, connection)
+    socket.once('close', () => this.connections.delete(socket))
   }
 }

@@ -9,7 +9,7 @@ import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import { ConnectionListener, type ConnectionListenerOptions } from '../connection-listener.ts'
 import { awaitHeader } from './await-header.ts'
 import { NetworkDialer, type NetworkResolvers } from './network-dialer.ts'
-import { NetworkGate, type NetworkList } from './network-gate.ts'
+import { NetworkGate, type AllowlistSettings } from './network-gate.ts'
 import type { NetworkService } from './network-service.ts'
 import { NetworkServices } from './network-services.ts'
 
@@ -22,19 +22,23 @@ export class NetworkListener extends ConnectionListener {
   private readonly gate: NetworkGate
   private readonly services: NetworkServices
 
-  constructor(options: ConnectionListenerOptions, list: NetworkList, resolvers: NetworkResolvers) {
+  constructor(
+    options: ConnectionListenerOptions,
+    list: AllowlistSettings,
+    resolvers: NetworkResolvers,
+  ) {
     super(options)
     this.resolvers = resolvers
-    this.gate = new NetworkGate(list, (passage) =>
-      this.warn('connection ended: its target is no longer allowed', aboutOf(passage)),
+    this.gate = new NetworkGate(list, (connection) =>
+      this.warn('connection ended: its target is no longer allowed', toLogFields(connection)),
     )
     const { timeoutMs, tunnel } = options
     const shared = { timeoutMs, turn: tunnel.runtime.turn, checks: new HandshakeQueue() }
     this.services = new NetworkServices({
       gate: this.gate,
-      optionsFor: (definition) => ({ ...shared, dialer: this.dialerOfService(definition) }),
-      failed: (service, failure) => this.logFailure(failure, service.target, aboutOf(service)),
-      closed: () => this.exchangeEnded(),
+      optionsFor: (definition) => ({ ...shared, dialer: this.createServiceDialer(definition) }),
+      failed: (service, failure) => this.logFailure(failure, service.target, toLogFields(service)),
+      closed: () => this.notifyIfIdle(),
     })
   }
 
@@ -43,8 +47,8 @@ export class NetworkListener extends ConnectionListener {
   }
 
   /** Applies a new allowlist immediately, including to open connections. */
-  setList(list: NetworkList): void {
-    if (this.gate.replace(list)) this.services.listChanged()
+  setAllowlist(list: AllowlistSettings): void {
+    if (this.gate.replace(list)) this.services.onAllowlistChange()
   }
 
   override async drain(): Promise<void> {
@@ -58,7 +62,7 @@ export class NetworkListener extends ConnectionListener {
   }
 
   accepted(stream: Stream, halfCloses: boolean): void {
-    awaitHeader(stream, (header) => this.begin(stream, header, halfCloses))
+    awaitHeader(stream, (header) => this.dispatchStream(stream, header, halfCloses))
   }
 
   /**
@@ -69,14 +73,14 @@ export class NetworkListener extends ConnectionListener {
     this.services.releaseAll()
   }
 
-  private begin(
+  private dispatchStream(
     stream: Stream,
     header: NetworkHeader,
     halfCloses: boolean,
   ): StreamHandler | undefined {
     const { services } = this
     if (header.kind === 'target') return this.connect(stream, header, halfCloses)
-    if (header.kind === 'question') return services.question(stream)
+    if (header.kind === 'question') return services.handleQuery(stream)
     if (header.kind === 'release') {
       services.release(header.key)
       stream.reset()
@@ -87,56 +91,56 @@ export class NetworkListener extends ConnectionListener {
       stream.decline('the agent does not know the service')
       return undefined
     }
-    if (header.kind === 'request') return services.request(stream, service, halfCloses)
+    if (header.kind === 'request') return services.forwardRequest(stream, service, halfCloses)
     return this.connect(stream, service, halfCloses, service)
   }
 
   private connect(
     stream: Stream,
-    asked: TargetHeader,
+    request: TargetHeader,
     halfCloses: boolean,
     service?: NetworkService,
   ): StreamHandler {
-    const about = aboutOf(asked)
-    return this.carry(stream, {
-      service: asked.target,
-      dialer: this.dialerOf(asked.caller),
+    const logFields = toLogFields(request)
+    return this.proxyStream(stream, {
+      service: request.target,
+      dialer: this.createDialer(request.caller),
       halfCloses,
-      about,
+      logFields,
       connected: ({ remoteAddress }) => {
         // A successful TCP connection says nothing about a TLS target's certificate.
-        if (service?.isTls === false) service.note('')
-        this.logAccess('connection opened', { ...about, address: remoteAddress })
+        if (service?.isTls === false) service.recordResult('')
+        this.logAccess('connection opened', { ...logFields, address: remoteAddress })
       },
       forbidden: () => {
-        service?.forget()
-        this.warn('target not allowed', about)
+        service?.resetState()
+        this.warn('target not allowed', logFields)
       },
-      unreachable: (reason) => service?.note(reason),
+      unreachable: (reason) => service?.recordResult(reason),
     })
   }
 
-  private dialerOf(caller: string): NetworkDialer {
+  private createDialer(caller: string): NetworkDialer {
     return new NetworkDialer(this.dialer, { gate: this.gate, resolvers: this.resolvers, caller })
   }
 
   /** Creates a network service's dialer, which logs and counts connections like any others. */
-  private dialerOfService({ id, target }: ServiceDefinition): ServiceDialer {
-    const about = { target, caller: `service ${id}` }
-    const dialer = this.dialerOf(about.caller)
+  private createServiceDialer({ id, target }: ServiceDefinition): ServiceDialer {
+    const logFields = { target, caller: `service ${id}` }
+    const dialer = this.createDialer(logFields.caller)
     return {
       dial: (address, options, done) =>
-        dialer.dial(address, options, (outcome) => {
-          if (outcome instanceof Socket) this.count(outcome, about)
-          else if (outcome instanceof ForbiddenDial) this.warn('target not allowed', about)
-          done(outcome)
+        dialer.dial(address, options, (result) => {
+          if (result instanceof Socket) this.trackSocket(result, logFields)
+          else if (result instanceof ForbiddenDial) this.warn('target not allowed', logFields)
+          done(result)
         }),
     }
   }
 
-  private count(socket: Socket, about: ReturnType<typeof aboutOf>): void {
+  private trackSocket(socket: Socket, logFields: ReturnType<typeof toLogFields>): void {
     const startedMs = performance.now()
-    const counted = {
+    const byteCounts = {
       get fromClientBytes(): number {
         return socket.bytesWritten
       },
@@ -144,12 +148,12 @@ export class NetworkListener extends ConnectionListener {
         return socket.bytesRead
       },
     }
-    this.options.counters.opened(counted)
-    this.logAccess('connection opened', { ...about, address: socket.remoteAddress })
-    socket.once('close', () => this.countClosed(counted, startedMs, about))
+    this.options.counters.opened(byteCounts)
+    this.logAccess('connection opened', { ...logFields, address: socket.remoteAddress })
+    socket.once('close', () => this.recordClosed(byteCounts, startedMs, logFields))
   }
 }
 
-function aboutOf({ target, caller }: TargetHeader): { target: string; caller: string } {
+function toLogFields({ target, caller }: TargetHeader): { target: string; caller: string } {
   return { target: formatHostPort(target), caller }
 }

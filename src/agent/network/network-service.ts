@@ -1,8 +1,8 @@
 import { Socket } from 'node:net'
-import { ANSWER_MS, type ServiceDefinition } from '../../protocol/network-header.ts'
+import { ANSWER_TIMEOUT_MS, type ServiceDefinition } from '../../protocol/network-header.ts'
 import { parseTarget } from '../../protocol/target.ts'
-import { HeadRewrite, ownHost } from '../../net/http/head-rewrite.ts'
-import type { TurnFlush } from '../../net/loop/turn-flush.ts'
+import { HeadRewrite, formatServiceHost } from '../../net/http/head-rewrite.ts'
+import type { BatchFlusher } from '../../net/loop/batch-flusher.ts'
 import { HandshakeQueue } from '../../net/pool/handshake-queue.ts'
 import { SocketPool } from '../../net/pool/socket-pool.ts'
 import { DIAL_TIMED_OUT, describeServiceFailure } from '../../net/socket/dial-failure.ts'
@@ -19,7 +19,7 @@ export interface NetworkServiceOptions {
   readonly dialer: ServiceDialer
   /** Timeout for connecting to the target. */
   readonly timeoutMs: number
-  readonly turn: TurnFlush
+  readonly turn: BatchFlusher
   /** Queues health checks across a network's services, so thousands cannot stall the agent. */
   readonly checks: HandshakeQueue
 }
@@ -27,7 +27,7 @@ export interface NetworkServiceOptions {
 /**
  * The HTTP listener's defaults, but with fewer idle connections, as a network has many services.
  */
-const KEPT = {
+const POOL_OPTIONS = {
   idleMax: 256,
   idleTimeoutMs: 90_000,
   keepAliveMs: 30_000,
@@ -40,7 +40,7 @@ const KEPT = {
  * Servers such as MySQL and sshd penalize hosts that connect without logging in, so healthy TCP
  * targets are checked least often.
  */
-const FRESH_MS = { failed: 2_000, http: 10_000, tcp: 60_000 }
+const STATE_TTL_MS = { failed: 2_000, http: 10_000, tcp: 60_000 }
 
 const NO_CHANGES = { set: [], setFromFile: [], remove: [] }
 
@@ -51,15 +51,15 @@ export class NetworkService {
   readonly reasons: FailureReasons
   readonly rewrite: HeadRewrite | undefined
   /** When a stream or a status query last referred to this service. */
-  usedMs = performance.now()
+  lastUsedMs = performance.now()
   private readonly options: NetworkServiceOptions
   private readonly tlsOptions: ClientTlsOptions | undefined
   private tls: ClientTls | undefined
-  private readonly freshMs: number
-  private kept: SocketPool | undefined
+  private readonly stateTtlMs: number
+  private socketPool: SocketPool | undefined
   /** Why the target is unreachable. Empty if it is reachable, undefined if unknown. */
   private cause: string | undefined
-  private knownMs = 0
+  private checkedAtMs = 0
   private check: { readonly done: Promise<void>; cancel(): void } | undefined
 
   constructor(definition: ServiceDefinition, options: NetworkServiceOptions) {
@@ -68,17 +68,17 @@ export class NetworkService {
     this.target = parseTarget(definition.target) as HostPort
     this.caller = `service ${definition.id}`
     this.reasons = new FailureReasons(this.target, false)
-    this.freshMs = protocol === 'tcp' ? FRESH_MS.tcp : FRESH_MS.http
+    this.stateTtlMs = protocol === 'tcp' ? STATE_TTL_MS.tcp : STATE_TTL_MS.http
     const tls = {
       ...(serverName !== undefined && { serverName }),
       ...(rootCas !== undefined && { rootCas }),
       insecureSkipVerify: insecureSkipVerify === true,
     }
     this.tlsOptions = protocol === 'https' ? tls : undefined
-    const named = { ...this.target, host: serverName ?? this.target.host }
+    const tlsTarget = { ...this.target, host: serverName ?? this.target.host }
     this.rewrite = HeadRewrite.of(
       { hostHeader, requestHeaders: NO_CHANGES, responseHeaders: NO_CHANGES },
-      { host: ownHost(named, this.isTls), basePath: '', logger: undefined },
+      { host: formatServiceHost(tlsTarget, this.isTls), basePath: '', logger: undefined },
     )
   }
 
@@ -87,36 +87,36 @@ export class NetworkService {
   }
 
   /** Returns the HTTP connection pool, or an error message if the root CAs cannot be loaded. */
-  pool(): SocketPool | string {
-    if (this.kept !== undefined) return this.kept
+  getPool(): SocketPool | string {
+    if (this.socketPool !== undefined) return this.socketPool
     const tls = this.loadTls()
     if (typeof tls === 'string') return tls
-    const { dialer, timeoutMs, turn } = this.options
-    return (this.kept = new SocketPool({
-      ...KEPT,
+    const { dialer, timeoutMs, turn: flusher } = this.options
+    return (this.socketPool = new SocketPool({
+      ...POOL_OPTIONS,
       address: this.target,
       dialer,
       dialTimeoutMs: timeoutMs,
       tls: tls && (() => tls),
       handshakes: tls && new HandshakeQueue(),
-      turn,
+      flusher,
     }))
   }
 
   /** Closes the pooled connections. Those in use close after their request. */
   release(): void {
-    this.kept?.close()
-    this.kept = undefined
+    this.socketPool?.close()
+    this.socketPool = undefined
   }
 
   /** Records why the target is unreachable. An empty `cause` means it was reached. */
-  note(cause: string): void {
+  recordResult(cause: string): void {
     this.cause = cause
-    this.knownMs = performance.now()
+    this.checkedAtMs = performance.now()
   }
 
   /** Discards the cached reachability, which an allowlist change invalidates. */
-  forget(): void {
+  resetState(): void {
     this.cause = undefined
     this.check?.cancel()
   }
@@ -125,12 +125,12 @@ export class NetworkService {
    * Returns why the target is unreachable, or '' if it is reachable. Dials it if the cache is
    * stale.
    */
-  async state(): Promise<string> {
-    const freshMs = this.cause === '' ? this.freshMs : FRESH_MS.failed
-    if (this.cause === undefined || performance.now() - this.knownMs >= freshMs) {
-      const { done } = (this.check ??= this.beginCheck())
+  async getFailureCause(): Promise<string> {
+    const stateTtlMs = this.cause === '' ? this.stateTtlMs : STATE_TTL_MS.failed
+    if (this.cause === undefined || performance.now() - this.checkedAtMs >= stateTtlMs) {
+      const { done } = (this.check ??= this.startCheck())
       await new Promise<void>((resolve) => {
-        const timer = setTimeout(resolve, ANSWER_MS)
+        const timer = setTimeout(resolve, ANSWER_TIMEOUT_MS)
         void done.then(() => resolve(clearTimeout(timer)))
       })
     }
@@ -146,48 +146,48 @@ export class NetworkService {
     }
   }
 
-  private beginCheck(): NonNullable<NetworkService['check']> {
+  private startCheck(): NonNullable<NetworkService['check']> {
     let resolve = (): void => {}
-    const done = new Promise<void>((resolved) => {
-      resolve = resolved
+    const done = new Promise<void>((resolveDone) => {
+      resolve = resolveDone
     })
-    const end = (cause?: string): void => {
+    const finish = (cause?: string): void => {
       this.check = undefined
-      if (cause !== undefined) this.note(cause)
+      if (cause !== undefined) this.recordResult(cause)
       resolve()
     }
     let cancelDial = (): void => {}
-    const withdraw = this.options.checks.add('', (over) => {
-      void done.then(over)
-      cancelDial = this.dialOnce(end)
+    const dequeue = this.options.checks.add('', (releaseSlot) => {
+      void done.then(releaseSlot)
+      cancelDial = this.dialOnce(finish)
     })
     const cancel = (): void => {
-      withdraw()
+      dequeue()
       cancelDial()
-      end()
+      finish()
     }
     return { done, cancel }
   }
 
   /** Connects to the target and disconnects. Calls `onDone` asynchronously, unless cancelled. */
-  private dialOnce(end: (cause: string) => void): () => void {
+  private dialOnce(onDone: (cause: string) => void): () => void {
     const { target, options } = this
     const tls = this.loadTls()
     if (typeof tls === 'string') {
-      const soon = setImmediate(end, tls)
-      return () => clearImmediate(soon)
+      const immediate = setImmediate(onDone, tls)
+      return () => clearImmediate(immediate)
     }
     const dialer = tls ? new TlsDialer(tls, undefined, options.dialer) : options.dialer
     const timer = setTimeout(() => {
       cancelDial()
-      end(describeServiceFailure(DIAL_TIMED_OUT, target, dialer))
+      onDone(describeServiceFailure(DIAL_TIMED_OUT, target, dialer))
     }, options.timeoutMs)
-    const cancelDial = dialer.dial(target, {}, (outcome) => {
+    const cancelDial = dialer.dial(target, {}, (result) => {
       clearTimeout(timer)
-      if (outcome instanceof ForbiddenDial) return end(outcome.message)
-      if (!(outcome instanceof Socket)) return end(describeServiceFailure(outcome, target, dialer))
-      outcome.on('error', () => {}).destroy()
-      end('')
+      if (result instanceof ForbiddenDial) return onDone(result.message)
+      if (!(result instanceof Socket)) return onDone(describeServiceFailure(result, target, dialer))
+      result.on('error', () => {}).destroy()
+      onDone('')
     })
     return () => {
       clearTimeout(timer)

@@ -1,15 +1,18 @@
 import {
   ANSWER_BYTES_MAX,
-  asciiJson,
-  DEFINITION_KEEP_MS,
-  parseNetworkQuestion,
-  QUESTION_BYTES_MAX,
+  toAsciiJson,
+  DEFINITION_TTL_MS,
+  parseNetworkQuery,
+  QUERY_BYTES_MAX,
   type ServiceDefinition,
 } from '../../protocol/network-header.ts'
-import { plainReason, type ServiceFailure } from '../../protocol/service-failure.ts'
+import { sanitizeReason, type ServiceFailure } from '../../protocol/service-failure.ts'
 import { ShortMessage } from '../../mux/short-message.ts'
 import { SlotSet } from '../../net/loop/slot-set.ts'
-import { type ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
+import {
+  type TrackedConnection,
+  AbandonedConnections,
+} from '../../net/socket/abandoned-connections.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import { HEAD_BYTES_MAX, ServiceExchange } from '../service/service-exchange.ts'
 import type { NetworkGate } from './network-gate.ts'
@@ -39,7 +42,7 @@ export class NetworkServices {
   private readonly options: NetworkServicesOptions
   private readonly services = new Map<string, NetworkService>()
   private readonly exchanges = new SlotSet<ServiceExchange>()
-  private readonly upgraded = new DisappearedClients<ClientConnection>()
+  private readonly upgraded = new AbandonedConnections<TrackedConnection>()
 
   constructor(options: NetworkServicesOptions) {
     this.options = options
@@ -56,7 +59,7 @@ export class NetworkServices {
    */
   find(key: string, definition: ServiceDefinition | undefined): NetworkService | undefined {
     const service = this.services.get(key) ?? (definition && this.add(definition))
-    if (service !== undefined) service.usedMs = performance.now()
+    if (service !== undefined) service.lastUsedMs = performance.now()
     return service
   }
 
@@ -69,15 +72,19 @@ export class NetworkServices {
     for (const service of this.services.values()) service.release()
   }
 
-  listChanged(): void {
-    for (const service of this.services.values()) service.forget()
+  onAllowlistChange(): void {
+    for (const service of this.services.values()) service.resetState()
   }
 
   /** Forwards the stream's request to the service's target. */
-  request(stream: Stream, service: NetworkService, halfCloses: boolean): StreamHandler | undefined {
-    const pool = service.pool()
+  forwardRequest(
+    stream: Stream,
+    service: NetworkService,
+    halfCloses: boolean,
+  ): StreamHandler | undefined {
+    const pool = service.getPool()
     if (typeof pool === 'string') {
-      stream.decline(plainReason(pool))
+      stream.decline(sanitizeReason(pool))
       return undefined
     }
     const exchange = new ServiceExchange(stream, {
@@ -93,13 +100,13 @@ export class NetworkServices {
       tracer: NO_TRACER,
       connections: this.upgraded,
       failed: (failure) => {
-        if (failure.cause === 'service_unreachable') service.note(failure.reason)
+        if (failure.cause === 'service_unreachable') service.recordResult(failure.reason)
         this.options.failed(service, failure)
       },
-      forbidden: (reason) => service.note(reason),
+      forbidden: (reason) => service.recordResult(reason),
       closed: (closed) => {
         this.exchanges.remove(closed)
-        if (closed.response.status !== 0 && closed.reason === undefined) service.note('')
+        if (closed.response.status !== 0 && closed.reason === undefined) service.recordResult('')
         this.options.closed()
       },
     })
@@ -108,8 +115,8 @@ export class NetworkServices {
   }
 
   /** Reads a node's status query from the stream and answers it. */
-  question(stream: Stream): StreamHandler {
-    const message = new ShortMessage(stream, QUESTION_BYTES_MAX, (text) => {
+  handleQuery(stream: Stream): StreamHandler {
+    const message = new ShortMessage(stream, QUERY_BYTES_MAX, (text) => {
       void this.answer(stream, text ?? '')
     })
     stream.attach(message)
@@ -128,26 +135,27 @@ export class NetworkServices {
   }
 
   private async answer(stream: Stream, text: string): Promise<void> {
-    const question = parseNetworkQuestion(text)
-    if (question === undefined) return stream.reset('the question is malformed')
+    const query = parseNetworkQuery(text)
+    if (query === undefined) return stream.reset('the question is malformed')
     const causes = await Promise.all(
-      question.services.map(async (definition) => {
+      query.services.map(async (definition) => {
         const service = this.find(definition.key, definition) as NetworkService
-        return plainReason(await service.state())
+        return sanitizeReason(await service.getFailureCause())
       }),
     )
     const { allow, withholdAllow } = this.options.gate.list
-    const whole = question.wantsList && !withholdAllow ? asciiJson({ allow, causes }) : undefined
-    const fits = whole !== undefined && whole.length <= ANSWER_BYTES_MAX
-    stream.write(Buffer.from(fits ? whole : asciiJson({ causes })))
+    const fullAnswer =
+      query.wantsList && !withholdAllow ? toAsciiJson({ allow, causes }) : undefined
+    const fits = fullAnswer !== undefined && fullAnswer.length <= ANSWER_BYTES_MAX
+    stream.write(Buffer.from(fits ? fullAnswer : toAsciiJson({ causes })))
     stream.end()
   }
 
   private add(definition: ServiceDefinition): NetworkService {
-    const oldestMs = performance.now() - DEFINITION_KEEP_MS
+    const cutoffMs = performance.now() - DEFINITION_TTL_MS
     for (const [key, service] of this.services) {
       const isFull = this.services.size >= DEFINITIONS_MAX
-      if (isFull || service.usedMs < oldestMs) this.remove(key, service)
+      if (isFull || service.lastUsedMs < cutoffMs) this.remove(key, service)
     }
     const service = new NetworkService(definition, this.options.optionsFor(definition))
     this.services.set(definition.key, service)
@@ -157,6 +165,6 @@ export class NetworkServices {
   private remove(key: string, service: NetworkService): void {
     this.services.delete(key)
     service.release()
-    service.forget()
+    service.resetState()
   }
 }

@@ -12,7 +12,7 @@ export type Addresses = readonly LookupAddress[]
 export const LOOKUPS_MAX = 64
 
 /** How long to wait before retrying after the resolver process fails to start. */
-const START_PAUSE_MS = 60_000
+const START_RETRY_MS = 60_000
 
 /**
  * Source code of the resolver process. It is a string so that Node can run it without loading Piko.
@@ -40,7 +40,7 @@ const PROGRAM = `{
 
 type Message = 'started' | { name: string; found?: Addresses; error: { message: string } | null }
 
-type Found = (outcome: Addresses | Error) => void
+type LookupCallback = (result: Addresses | Error) => void
 
 /** Runs the resolver inside the single executable, which does not support `-e`. Never returns. */
 export async function runResolver(): Promise<never> {
@@ -57,24 +57,24 @@ export async function runResolver(): Promise<never> {
  */
 export class ResolverProcess {
   private readonly logger: Pick<Logger, 'warn'>
-  private readonly file: string
+  private readonly execPath: string
   /** Callbacks of the pending lookups, by name. */
-  private readonly asked = new Map<string, Found>()
+  private readonly pending = new Map<string, LookupCallback>()
   private child: ChildProcess | undefined
   private nextStartMs = 0
 
-  constructor(logger: Pick<Logger, 'warn'>, file = process.execPath) {
+  constructor(logger: Pick<Logger, 'warn'>, execPath = process.execPath) {
     this.logger = logger
-    this.file = file
+    this.execPath = execPath
   }
 
   /**
    * Calls `callback` asynchronously. Do not look up the same name again before that, or a restart.
    */
-  lookup(name: string, found: Found): void {
+  lookup(name: string, callback: LookupCallback): void {
     this.start()
-    if (this.child === undefined) return lookUpHere(name, found)
-    this.asked.set(name, found)
+    if (this.child === undefined) return lookUpInProcess(name, callback)
+    this.pending.set(name, callback)
     // If file descriptors ran out, the child has no IPC channel. An error event will follow.
     if (this.child.connected) this.child.send({ name, order: getDefaultResultOrder() }, () => {})
   }
@@ -86,19 +86,19 @@ export class ResolverProcess {
   }
 
   /** Kills the child and returns its unanswered lookups. */
-  stop(): readonly (readonly [string, Found])[] {
-    const ended = [...this.asked]
-    this.asked.clear()
+  stop(): readonly (readonly [string, LookupCallback])[] {
+    const unanswered = [...this.pending]
+    this.pending.clear()
     // A child that failed to spawn has no PID.
     if (this.child?.pid !== undefined) this.child.kill('SIGKILL')
     this.child = undefined
-    return ended
+    return unanswered
   }
 
   private start(): void {
     if (this.child !== undefined || performance.now() < this.nextStartMs) return
     try {
-      this.child = spawn(this.file, isSea() ? [] : ['-e', PROGRAM], {
+      this.child = spawn(this.execPath, isSea() ? [] : ['-e', PROGRAM], {
         env: {
           ...process.env,
           NODE_OPTIONS: '',
@@ -109,42 +109,42 @@ export class ResolverProcess {
         stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
         windowsHide: true,
       })
-      this.follow(this.child)
+      this.watchChild(this.child)
     } catch (error) {
-      this.couldNotStart(describeError(error))
+      this.onStartFailure(describeError(error))
     }
   }
 
-  private follow(child: ChildProcess): void {
+  private watchChild(child: ChildProcess): void {
     let hasStarted = false
-    const ended = (reason: string): void => {
+    const onExit = (reason: string): void => {
       if (this.child !== child) return
-      if (!hasStarted) return this.couldNotStart(reason)
+      if (!hasStarted) return this.onStartFailure(reason)
       this.logger.warn('the process that resolves names died', { reason })
-      for (const [, found] of this.stop()) found(new Error('the resolver of the agent died'))
+      for (const [, callback] of this.stop()) callback(new Error('the resolver of the agent died'))
     }
-    child.on('error', (error) => ended(describeError(error)))
-    child.once('exit', (code, signal) => ended(signal ?? `exit code ${code}`))
+    child.on('error', (error) => onExit(describeError(error)))
+    child.once('exit', (code, signal) => onExit(signal ?? `exit code ${code}`))
     child.on('message', (message: Message) => {
       hasStarted = true
       if (message === 'started' || this.child !== child) return
       const { name, found = [], error } = message
-      const answer = this.asked.get(name)
-      this.asked.delete(name)
-      answer?.(error === null ? found : Object.assign(new Error(error.message), error))
+      const callback = this.pending.get(name)
+      this.pending.delete(name)
+      callback?.(error === null ? found : Object.assign(new Error(error.message), error))
     })
     child.unref()
     child.channel?.unref()
   }
 
   /** Falls back to in-process lookups, for systems that allow no more processes or threads. */
-  private couldNotStart(reason: string): void {
+  private onStartFailure(reason: string): void {
     this.logger.warn('no process for names could start: slow names delay others', { reason })
-    this.nextStartMs = performance.now() + START_PAUSE_MS
-    for (const [name, found] of this.stop()) lookUpHere(name, found)
+    this.nextStartMs = performance.now() + START_RETRY_MS
+    for (const [name, callback] of this.stop()) lookUpInProcess(name, callback)
   }
 }
 
-function lookUpHere(name: string, found: Found): void {
-  void lookup(name, { all: true }).catch(toError).then(found)
+function lookUpInProcess(name: string, onResult: LookupCallback): void {
+  void lookup(name, { all: true }).catch(toError).then(onResult)
 }

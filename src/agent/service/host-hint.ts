@@ -1,7 +1,7 @@
-import { type Fields, fieldValue } from '../../http/fields.ts'
+import { type RawHeaders, headerValue } from '../../http/headers.ts'
 
 /** Statuses that services use to reject an unknown Host header. */
-const REFUSALS: ReadonlySet<number> = new Set([400, 403, 421])
+const REJECTION_STATUSES: ReadonlySet<number> = new Set([400, 403, 421])
 /** Only this many initial responses are examined. */
 const RESPONSES_MAX = 10
 
@@ -14,19 +14,19 @@ export const HOST_HINT =
  * service's address. Triggers at most once.
  */
 export class HostHint {
-  private readonly ownHost: string
+  private readonly serviceHost: string
   private remaining = RESPONSES_MAX
 
-  constructor(ownHost: string) {
-    this.ownHost = ownHost.toLowerCase()
+  constructor(serviceHost: string) {
+    this.serviceHost = serviceHost.toLowerCase()
   }
 
   /** Returns true if this response should trigger the hint. */
-  isDue(status: number, asked: Readonly<Fields>): boolean {
+  shouldWarn(status: number, requestHeaders: Readonly<RawHeaders>): boolean {
     if (this.remaining === 0) return false
     this.remaining -= 1
-    if (fieldValue(asked, 'host')?.toLowerCase() === this.ownHost) return false
-    if (status < 400 || REFUSALS.has(status)) this.remaining = 0
-    return REFUSALS.has(status)
+    if (headerValue(requestHeaders, 'host')?.toLowerCase() === this.serviceHost) return false
+    if (status < 400 || REJECTION_STATUSES.has(status)) this.remaining = 0
+    return REJECTION_STATUSES.has(status)
   }
 }

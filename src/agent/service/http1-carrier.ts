@@ -1,5 +1,5 @@
-import { offersBoundAuth } from '../../http/connection-bound.ts'
-import type { Fields } from '../../http/fields.ts'
+import { offersConnectionBoundAuth } from '../../http/connection-bound.ts'
+import type { RawHeaders } from '../../http/headers.ts'
 import { ResponseReader } from '../../http1/response-reader.ts'
 import { encodeChunk, encodeLastChunk } from '../../net/http/chunked-body.ts'
 import { decodeLatin1 } from '../../net/http/latin1.ts'
@@ -9,14 +9,14 @@ import type { ServiceCarrier, ServiceCarrierHandler } from './service-carrier.ts
 import {
   formatServiceHead,
   isSentInChunks,
-  senderOf,
+  getSender,
   type ServiceRequest,
 } from './service-request.ts'
 
 export interface Http1CarrierOptions {
   readonly pool: Pick<
     SocketPool,
-    'obtain' | 'dial' | 'dialDetachable' | 'takeBound' | 'unbind' | 'release'
+    'acquire' | 'dial' | 'dialDetachable' | 'takeBound' | 'unbind' | 'release'
   >
   readonly headBytesMax: number
 }
@@ -31,11 +31,11 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
   private readonly request: ServiceRequest
   private readonly options: Http1CarrierOptions
   private readonly isChunked: boolean
-  private service: PooledSocket
+  private socket: PooledSocket
   private reader: ResponseReader
   /** The terminating chunk of a chunked body, saved for a retry once it has been written. */
   private lastChunk: Uint8Array | undefined
-  private isOver = false
+  private isDone = false
 
   constructor(
     handler: ServiceCarrierHandler,
@@ -46,66 +46,67 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
     this.request = request
     this.options = options
     this.isChunked = isSentInChunks(request)
-    this.service = this.takeSocket()
-    this.reader = this.responseReader()
+    this.socket = this.acquireSocket()
+    this.reader = this.createResponseReader()
     this.sendHead()
   }
 
   get client(): string {
-    return senderOf(this.request).address
+    return getSender(this.request).address
   }
 
   get needsDrain(): boolean {
-    return this.service.needsDrain
+    return this.socket.needsDrain
   }
 
   get isEstablished(): boolean {
-    return this.service.hasReceived
+    return this.socket.hasReceived
   }
 
   data(bytes: Uint8Array): void {
-    if (!this.isChunked) return this.service.write(bytes)
-    for (const piece of encodeChunk(bytes)) this.service.write(piece)
+    if (!this.isChunked) return this.socket.write(bytes)
+    for (const buffer of encodeChunk(bytes)) this.socket.write(buffer)
   }
 
-  end(trailers: Fields): void {
+  end(trailers: RawHeaders): void {
     if (!this.isChunked) return
     this.lastChunk = encodeLastChunk(trailers)
-    this.service.write(this.lastChunk)
+    this.socket.write(this.lastChunk)
   }
 
   resume(): void {
-    this.service.resume()
+    this.socket.resume()
   }
 
   release(isRequestComplete: boolean): void {
-    this.isOver = true
-    const { service, reader, handler } = this
+    this.isDone = true
+    const { socket, reader, handler } = this
     // If the service declined an upgrade, the client's early data was never sent to it.
-    const mayServeAgain = handler.response.keepsAlive && isRequestComplete && !reader.bodyMayFollow
+    const isReusable = handler.response.keepsAlive && isRequestComplete && !reader.bodyMayFollow
     // A service that rejected an upgrade may have stopped parsing HTTP, as node:http does.
     const isRefusedUpgrade = this.request.upgrade !== undefined && handler.response.status >= 300
-    if (!mayServeAgain || isRefusedUpgrade) return service.destroy()
-    if (offersBoundAuth(handler.response.fields)) this.service.bind(this.request.connectionId)
-    this.options.pool.release(service)
+    if (!isReusable || isRefusedUpgrade) return socket.destroy()
+    if (offersConnectionBoundAuth(handler.response.headers))
+      this.socket.bind(this.request.connectionId)
+    this.options.pool.release(socket)
   }
 
   cancel(): void {
-    this.isOver = true
-    this.service.destroy()
+    this.isDone = true
+    this.socket.destroy()
   }
 
   // Socket events.
 
   received(chunk: Uint8Array): void {
-    const { service, reader, handler } = this
+    const { socket, reader, handler } = this
     const rest = reader.push(chunk)
-    if (!this.isOver) handler.response.flush()
+    if (!this.isDone) handler.response.flush()
     if (reader.violation !== undefined) handler.refusedResponse(reader.violation)
-    else if (reader.upgraded) this.upgraded(rest)
+    else if (reader.upgraded) this.onUpgrade(rest)
     // Bytes after the response belong to no request and must not leak to another client.
-    else if (rest.length > 0) service.destroy()
-    else if (!this.isOver && !handler.response.writable) service.pause()
+    else if (rest.length > 0) socket.destroy()
+    else if (!this.isDone && !handler.response.writable) socket.pause()
   }
 
   ended(): void {
@@ -117,16 +118,16 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
   }
 
   lost(error: Error | undefined): void {
-    if (this.isOver) return
-    const { service, handler, options } = this
-    const mayRetry = service.reused && service.receivedBytes === 0 && handler.isReplayable
+    if (this.isDone) return
+    const { socket, handler, options } = this
+    const mayRetry = socket.reused && socket.receivedBytes === 0 && handler.isReplayable
     if (!mayRetry) return handler.lost(error)
     // Destroy the old socket so that its late events do not reach this request.
-    service.destroy()
-    this.service = options.pool.dial(this)
-    this.reader = this.responseReader()
+    socket.destroy()
+    this.socket = options.pool.dial(this)
+    this.reader = this.createResponseReader()
     this.sendHead()
-    if (this.lastChunk !== undefined) this.service.write(this.lastChunk)
+    if (this.lastChunk !== undefined) this.socket.write(this.lastChunk)
   }
 
   /**
@@ -134,16 +135,16 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
    * an unauthenticated one. If the client connection is unknown, connection-bound authentication
    * gets a new socket that is never reused.
    */
-  private takeSocket(): PooledSocket {
+  private acquireSocket(): PooledSocket {
     const { upgrade, connectionId, hasBoundAuth } = this.request
     const { pool } = this.options
     if (upgrade !== undefined) return pool.dialDetachable(this)
     if (connectionId === undefined && hasBoundAuth) return pool.dial(this)
     const bound = connectionId === undefined ? undefined : pool.takeBound(this, connectionId)
-    return bound ?? pool.obtain(this, this.handler.isReplayable)
+    return bound ?? pool.acquire(this, this.handler.isReplayable)
   }
 
-  private responseReader(): ResponseReader {
+  private createResponseReader(): ResponseReader {
     const { head, upgrade } = this.request
     return new ResponseReader(this.handler.response, {
       requestMethod: head.method,
@@ -154,15 +155,15 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
   }
 
   private sendHead(): void {
-    const { service, request } = this
-    if (request.hasBoundAuth) this.service.bind(this.request.connectionId)
-    service.resume()
-    service.write(formatServiceHead(request))
+    const { socket, request } = this
+    if (request.hasBoundAuth) this.socket.bind(this.request.connectionId)
+    socket.resume()
+    socket.write(formatServiceHead(request))
   }
 
-  private upgraded(rest: Uint8Array): void {
-    this.isOver = true
-    this.handler.upgraded(this.service.detach(), rest)
+  private onUpgrade(rest: Uint8Array): void {
+    this.isDone = true
+    this.handler.upgraded(this.socket.detach(), rest)
   }
 }
 

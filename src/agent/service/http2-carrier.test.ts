@@ -6,7 +6,7 @@ import { frames, FrameType } from '../../../test/support/http2-frames.ts'
 import { Http2Peer, type Http2Request } from '../../../test/support/http2-peer.ts'
 import type { HandshakeQueue, StartDial } from '../../net/pool/handshake-queue.ts'
 import { SocketPool } from '../../net/pool/socket-pool.ts'
-import { TurnFlush } from '../../net/loop/turn-flush.ts'
+import { BatchFlusher } from '../../net/loop/batch-flusher.ts'
 import { Http2Pools } from './http2-pools.ts'
 import { FailureReasons } from './service-failure.ts'
 import { ServiceExchange } from './service-exchange.ts'
@@ -45,7 +45,7 @@ async function start(
     reuse: 'all',
     headBytesMax: 65_536,
   } as const
-  const pool = new SocketPool({ ...options, turn: new TurnFlush() })
+  const pool = new SocketPool({ ...options, flusher: new BatchFlusher() })
   const http2 = new Http2Pools({ ...options, handshakes, http1: (socket) => pool.adopt(socket) })
   onTestFinished(() => {
     http2.close()
@@ -356,16 +356,19 @@ test.each([
   [NGHTTP2_REFUSED_STREAM, 1, false],
   [NGHTTP2_HTTP_1_1_REQUIRED, 1, false],
   [NGHTTP2_REFUSED_STREAM, 0, true],
-])('after GOAWAY with code %i and last stream ID %i, a POST is retried: %s', async (code, lastId, isResent) => {
-  const { request } = await start(({ socket }) => {
-    socket.end(frames.goAway(lastId, code))
-    return []
-  })
-  const { exchange, done } = request(EMPTY_POST)
-  const resend = vi.spyOn(exchange, 'resend').mockReturnValue(false)
-  await done
-  expect(resend.mock.calls.length > 0).toBe(isResent)
-})
+])(
+  'after GOAWAY with code %i and last stream ID %i, a POST is retried: %s',
+  async (code, lastId, isResent) => {
+    const { request } = await start(({ socket }) => {
+      socket.end(frames.goAway(lastId, code))
+      return []
+    })
+    const { exchange, done } = request(EMPTY_POST)
+    const resend = vi.spyOn(exchange, 'resend').mockReturnValue(false)
+    await done
+    expect(resend.mock.calls.length > 0).toBe(isResent)
+  },
+)
 
 test('a request refused after its response has started is not retried', async () => {
   const { request, service } = await start((sent) => [
@@ -421,14 +424,17 @@ test.each([
 test.each([
   [NGHTTP2_REFUSED_STREAM, true],
   [NGHTTP2_CANCEL, undefined],
-])('a reset is reported with its error code %i and isUnprocessed: %s', async (code, isUnprocessed) => {
-  const { request } = await start(({ id }) => [frames.reset(id, code)])
-  const { exchange, done } = request(POST)
-  const lost = vi.spyOn(exchange, 'lost')
-  await done
-  const { ending } = lost.mock.calls[0][0]
-  expect([ending.code, ending.isUnprocessed]).toEqual([code, isUnprocessed])
-})
+])(
+  'a reset is reported with its error code %i and isUnprocessed: %s',
+  async (code, isUnprocessed) => {
+    const { request } = await start(({ id }) => [frames.reset(id, code)])
+    const { exchange, done } = request(POST)
+    const lost = vi.spyOn(exchange, 'lost')
+    await done
+    const { ending } = lost.mock.calls[0][0]
+    expect([ending.code, ending.isUnprocessed]).toEqual([code, isUnprocessed])
+  },
+)
 
 test('the service gets no flow-control credit for bytes buffered in a full tunnel', async () => {
   const piece = 'a'.repeat(16 * 1024)
@@ -516,18 +522,21 @@ test('beyond 128 dedicated connections, unshareable requests go to one overflow 
 test.each([
   [100, 0],
   [6_000, 1],
-])('after a response of %d small chunks, the next request uses connection %d', async (count, next) => {
-  vi.spyOn(performance, 'now').mockReturnValue(0)
-  onTestFinished(() => void vi.restoreAllMocks())
-  const { request, service } = await start(({ id }) => [
-    frames.head(id, [OK]),
-    ...Array.from({ length: count }, () => frames.data(id, 'abc')),
-    frames.data(id, '', { end: true }),
-  ])
-  await request(GET).done
-  await request(GET).done
-  expect(service.requests.map(({ connection }) => connection)).toEqual([0, next])
-})
+])(
+  'after a response of %d small chunks, the next request uses connection %d',
+  async (count, next) => {
+    vi.spyOn(performance, 'now').mockReturnValue(0)
+    onTestFinished(() => void vi.restoreAllMocks())
+    const { request, service } = await start(({ id }) => [
+      frames.head(id, [OK]),
+      ...Array.from({ length: count }, () => frames.data(id, 'abc')),
+      frames.data(id, '', { end: true }),
+    ])
+    await request(GET).done
+    await request(GET).done
+    expect(service.requests.map(({ connection }) => connection)).toEqual([0, next])
+  },
+)
 
 test('no new body is sent on a connection whose window is exhausted by an unread body', async () => {
   const { connectionOf } = await start(SILENT)
@@ -577,16 +586,19 @@ test('a shared connection drops request trailers and coalesces single bytes', as
 test.each([
   ['may have been discarded', [], 1],
   ['were answered in gRPC', [['content-type', 'application/grpc']], 0],
-] as const)('replaces the connection only after unread uploads: 6 MiB of bodies that %s', async (_, fields, connection) => {
-  const { request, service } = await start(({ id }) => [
-    frames.windowUpdate(0, 32_768),
-    frames.head(id, [OK, ...fields], { end: true }),
-  ])
-  for (let i = 0; i < 194; i++) {
-    await new Promise((resolve) => request(sized(32_768)).closed.mockImplementation(resolve))
-  }
-  expect(service.requests.slice(-2).map((sent) => sent.connection)).toEqual([0, connection])
-})
+] as const)(
+  'replaces the connection only after unread uploads: 6 MiB of bodies that %s',
+  async (_, fields, connection) => {
+    const { request, service } = await start(({ id }) => [
+      frames.windowUpdate(0, 32_768),
+      frames.head(id, [OK, ...fields], { end: true }),
+    ])
+    for (let i = 0; i < 194; i++) {
+      await new Promise((resolve) => request(sized(32_768)).closed.mockImplementation(resolve))
+    }
+    expect(service.requests.slice(-2).map((sent) => sent.connection)).toEqual([0, connection])
+  },
+)
 
 test.each([
   [constants.NGHTTP2_PROTOCOL_ERROR, 100],

@@ -1,56 +1,63 @@
 import type { Socket } from 'node:net'
-import { fieldValue } from '../../http/fields.ts'
+import { headerValue } from '../../http/headers.ts'
 import { isGrpc } from '../../http/grpc.ts'
 import { GrowthBudget } from '../../net/pool/growth-budget.ts'
 import type { HandshakeQueue } from '../../net/pool/handshake-queue.ts'
 import type { Http1Offer } from '../../net/pool/http1-offer.ts'
 import {
   GROWTH_BYTES_MAX,
-  type Http2Obtained,
+  type Http2AcquireCallback,
   Http2Pool,
   type Http2PoolOptions,
 } from '../../net/pool/http2-pool.ts'
-import { OWN_CONNECTIONS_MAX, OwnConnections } from './own-connections.ts'
-import { senderOf, type ServiceRequest } from './service-request.ts'
+import {
+  DEDICATED_CONNECTIONS_MAX,
+  DedicatedConnectionQuota,
+} from './dedicated-connection-quota.ts'
+import { getSender, type ServiceRequest } from './service-request.ts'
 
 export interface Http2PoolsOptions extends Omit<
   Http2PoolOptions,
   'budget' | 'streamsMax' | 'requiresHttp1'
 > {
   /** If set, requests that do not need HTTP/2 use HTTP/1.1 when the service supports it. */
-  readonly offer?: Pick<Http1Offer, 'isOffered' | 'ask'> | undefined
+  readonly offer?: Pick<Http1Offer, 'isOffered' | 'check'> | undefined
   /** TLS services only: queues the handshakes of new dedicated connections. */
   readonly handshakes?: Pick<HandshakeQueue, 'add'> | undefined
 }
 
 /** A request's requirements for a connection. */
-export interface Demand {
+export interface ConnectionRequest {
   readonly request: ServiceRequest
   readonly needsHttp2: boolean
   /** True if the request cannot harm other requests on the same connection. */
-  readonly isOrdinary: boolean
+  readonly isShareable: boolean
   /** Returns false once the request has ended. */
-  readonly isWanted: () => boolean
+  readonly isActive: () => boolean
 }
 
 /** Kept short: a service may close an idle connection, and a large body cannot be retried. */
-const OWN_IDLE_TIMEOUT_MS = 2_000
+const DEDICATED_IDLE_TIMEOUT_MS = 2_000
 
 /**
  * Maximum body size of a shareable request: half of the smallest connection window. Servers return
  * credit once half the window is used, at the latest, so a healthy connection always has room.
  */
-const ORDINARY_BODY_BYTES_MAX = 32 * 1024
+const SHAREABLE_BODY_BYTES_MAX = 32 * 1024
 
 /**
  * Limits on a shareable request's head, measured as in RFC 9113 §6.5.2. By default, nginx closes
  * the connection on a header over 8 KiB, and haproxy on a head of 20 kB or 250 headers.
  */
-const ORDINARY_HEAD = { bytesMax: 8 * 1024, fieldBytesMax: 4 * 1024, fieldsMax: 64 } as const
-const FIELD_OVERHEAD_BYTES = 32
+const SHAREABLE_HEAD_LIMITS = {
+  bytesMax: 8 * 1024,
+  headerBytesMax: 4 * 1024,
+  headersMax: 64,
+} as const
+const HEADER_OVERHEAD_BYTES = 32
 
 /** How long to avoid HTTP/2 after a service has asked for HTTP/1.1. */
-const HTTP1_MEMORY_MS = 10 * 60_000
+const HTTP1_FALLBACK_TTL_MS = 10 * 60_000
 
 /**
  * The HTTP/2 connection pools for a service, which isolate clients from each other. A server closes
@@ -65,8 +72,8 @@ export class Http2Pools {
   private readonly offer: Http2PoolsOptions['offer']
   private readonly handshakes: Http2PoolsOptions['handshakes']
   private readonly shared: Http2Pool
-  private readonly own: Http2Pool
-  private readonly ownUses = new OwnConnections()
+  private readonly dedicated: Http2Pool
+  private readonly dedicatedQuota = new DedicatedConnectionQuota()
   private readonly overflow: Http2Pool
   /** Requests queued for a dial. They count towards DEDICATED_CONNECTIONS_MAX. */
   private queuedCount = 0
@@ -82,71 +89,79 @@ export class Http2Pools {
       ...options,
       budget: new GrowthBudget(GROWTH_BYTES_MAX),
       http1: (socket: Socket) => {
-        this.lacksHttp2UntilMs = performance.now() + HTTP1_MEMORY_MS
+        this.lacksHttp2UntilMs = performance.now() + HTTP1_FALLBACK_TTL_MS
         options.http1(socket)
       },
       requiresHttp1: () => {
-        this.requiresHttp1UntilMs = performance.now() + HTTP1_MEMORY_MS
+        this.requiresHttp1UntilMs = performance.now() + HTTP1_FALLBACK_TTL_MS
       },
     }
-    const idleTimeoutMs = Math.min(options.idleTimeoutMs || Infinity, OWN_IDLE_TIMEOUT_MS)
+    const idleTimeoutMs = Math.min(options.idleTimeoutMs || Infinity, DEDICATED_IDLE_TIMEOUT_MS)
     this.shared = new Http2Pool(common)
-    this.own = new Http2Pool({ ...common, streamsMax: 1, idleTimeoutMs })
+    this.dedicated = new Http2Pool({ ...common, streamsMax: 1, idleTimeoutMs })
     this.overflow = new Http2Pool(common)
   }
 
   /** Returns true if the request is already known to go over HTTP/1.1. */
-  prefersHttp1({ fields }: ServiceRequest, isHttp2Needed: boolean): boolean {
+  prefersHttp1({ headers }: ServiceRequest, isHttp2Needed: boolean): boolean {
     if (!isHttp2Needed && this.offer?.isOffered === true) return true
     const nowMs = performance.now()
     // Any client can hit a path that requires HTTP/1.1. That must not break others' gRPC calls.
-    return nowMs < this.lacksHttp2UntilMs || (nowMs < this.requiresHttp1UntilMs && !isGrpc(fields))
+    return nowMs < this.lacksHttp2UntilMs || (nowMs < this.requiresHttp1UntilMs && !isGrpc(headers))
   }
 
   /** Gets a connection for the request. `callback` may be called synchronously. */
-  obtain(demand: Demand, obtained: Http2Obtained): void {
-    if (demand.needsHttp2 || this.offer === undefined) return this.obtainHttp2(demand, obtained)
-    this.offer.ask((answer) => {
-      if (answer === false) this.obtainHttp2(demand, obtained)
-      else obtained(answer === true ? 'http/1.1' : answer)
+  obtain(connectionRequest: ConnectionRequest, callback: Http2AcquireCallback): void {
+    if (connectionRequest.needsHttp2 || this.offer === undefined)
+      return this.obtainHttp2(connectionRequest, callback)
+    this.offer.check((answer) => {
+      if (answer === false) this.obtainHttp2(connectionRequest, callback)
+      else callback(answer === true ? 'http/1.1' : answer)
     })
   }
 
   /** Closes all connections immediately. Requests waiting for one are dropped. */
   close(): void {
-    for (const pool of [this.shared, this.own, this.overflow]) pool.close()
+    for (const pool of [this.shared, this.dedicated, this.overflow]) pool.close()
   }
 
   /** Returns true if the request could get a dedicated connection now. */
-  hasOwnFor(request: ServiceRequest): boolean {
-    if (!this.ownUses.permits(senderOf(request))) return false
-    return this.own.size + this.queuedCount < OWN_CONNECTIONS_MAX.all || this.hasIdleOwnFor(request)
+  hasDedicatedFor(request: ServiceRequest): boolean {
+    if (!this.dedicatedQuota.permits(getSender(request))) return false
+    return (
+      this.dedicated.size + this.queuedCount < DEDICATED_CONNECTIONS_MAX.all ||
+      this.hasIdleDedicatedFor(request)
+    )
   }
 
-  private hasIdleOwnFor(request: ServiceRequest): boolean {
-    return this.own.withRoom(creditBytes(request)) !== undefined
+  private hasIdleDedicatedFor(request: ServiceRequest): boolean {
+    return this.dedicated.findAvailable(requiredWindowBytes(request)) !== undefined
   }
 
-  private obtainHttp2(demand: Demand, obtained: Http2Obtained): void {
-    const { request, isOrdinary } = demand
-    if (isOrdinary) this.shared.obtain(obtained, creditBytes(request))
-    else if (this.hasOwnFor(request)) this.obtainOwn(demand, obtained)
-    else this.overflow.obtain(obtained, creditBytes(request))
+  private obtainHttp2(connectionRequest: ConnectionRequest, callback: Http2AcquireCallback): void {
+    const { request, isShareable } = connectionRequest
+    if (isShareable) this.shared.acquire(callback, requiredWindowBytes(request))
+    else if (this.hasDedicatedFor(request)) this.obtainDedicated(connectionRequest, callback)
+    else this.overflow.acquire(callback, requiredWindowBytes(request))
   }
 
-  private obtainOwn({ request, isWanted }: Demand, obtained: Http2Obtained): void {
-    const { handshakes, own } = this
-    const bytes = creditBytes(request)
-    const sender = senderOf(request)
-    this.ownUses.add(sender, isWanted)
-    if (handshakes === undefined || this.hasIdleOwnFor(request)) return own.obtain(obtained, bytes)
+  private obtainDedicated(
+    { request, isActive }: ConnectionRequest,
+    callback: Http2AcquireCallback,
+  ): void {
+    const { handshakes, dedicated } = this
+    const bytes = requiredWindowBytes(request)
+    const sender = getSender(request)
+    this.dedicatedQuota.add(sender, isActive)
+    if (handshakes === undefined || this.hasIdleDedicatedFor(request))
+      return dedicated.acquire(callback, bytes)
     this.queuedCount += 1
-    handshakes.add(sender.address, (over) => {
+    handshakes.add(sender.address, (releaseSlot) => {
       this.queuedCount -= 1
-      if (!isWanted()) return over()
-      own.obtain((outcome) => {
-        over()
-        obtained(outcome)
+      if (!isActive()) return releaseSlot()
+      dedicated.acquire((result) => {
+        releaseSlot()
+        callback(result)
       }, bytes)
     })
   }
@@ -158,10 +173,10 @@ export class Http2Pools {
  * means that the node marks requests from HTTP/2 clients, so unmarked requests are known to be
  * HTTP/1.1.
  */
-export function needsHttp2(request: ServiceRequest, isVersionTold: boolean): boolean {
-  const { fields, framing, takesTrailers } = request
-  if (framing.kind === 'chunked' && (takesTrailers || !isVersionTold)) return true
-  return fieldValue(fields, 'te') !== undefined || isGrpc(fields)
+export function needsHttp2(request: ServiceRequest, isClientVersionKnown: boolean): boolean {
+  const { headers, framing, takesTrailers } = request
+  if (framing.kind === 'chunked' && (takesTrailers || !isClientVersionKnown)) return true
+  return headerValue(headers, 'te') !== undefined || isGrpc(headers)
 }
 
 /**
@@ -169,30 +184,30 @@ export function needsHttp2(request: ServiceRequest, isVersionTold: boolean): boo
  * without trailers, so that it can be sent at once and retried. gRPC calls stream their bodies, but
  * there may be thousands of them, so they share unless they announce trailers.
  */
-export function sharingOf(request: ServiceRequest): 'always' | 'if-whole' | 'never' {
-  if (!hasOrdinaryHead(request)) return 'never'
-  const { framing, fields } = request
+export function getSharingPolicy(request: ServiceRequest): 'always' | 'if-whole' | 'never' {
+  if (!hasShareableHead(request)) return 'never'
+  const { framing, headers } = request
   if (framing.kind === 'none') return 'always'
-  if (framing.kind === 'length' && framing.bytes > ORDINARY_BODY_BYTES_MAX) return 'never'
-  if (fieldValue(fields, 'trailer') !== undefined) return 'never'
-  if (isGrpc(fields)) return 'always'
+  if (framing.kind === 'length' && framing.bytes > SHAREABLE_BODY_BYTES_MAX) return 'never'
+  if (headerValue(headers, 'trailer') !== undefined) return 'never'
+  if (isGrpc(headers)) return 'always'
   return framing.kind === 'length' ? 'if-whole' : 'never'
 }
 
-function hasOrdinaryHead({ head, target, fields }: ServiceRequest): boolean {
-  const { bytesMax, fieldBytesMax, fieldsMax } = ORDINARY_HEAD
+function hasShareableHead({ head, target, headers }: ServiceRequest): boolean {
+  const { bytesMax, headerBytesMax, headersMax } = SHAREABLE_HEAD_LIMITS
   let bytes = head.method.length + target.length
-  if (bytes > fieldBytesMax || fields.length > 2 * fieldsMax) return false
-  for (let i = 0; i < fields.length; i += 2) {
-    const fieldBytes = (fields[i] as string).length + (fields[i + 1] as string).length
-    if (fieldBytes > fieldBytesMax) return false
-    bytes += fieldBytes + FIELD_OVERHEAD_BYTES
+  if (bytes > headerBytesMax || headers.length > 2 * headersMax) return false
+  for (let i = 0; i < headers.length; i += 2) {
+    const headerBytes = (headers[i] as string).length + (headers[i + 1] as string).length
+    if (headerBytes > headerBytesMax) return false
+    bytes += headerBytes + HEADER_OVERHEAD_BYTES
   }
   return bytes <= bytesMax
 }
 
 /** Returns how much flow-control window the body needs up front. */
-function creditBytes({ framing }: ServiceRequest): number {
+function requiredWindowBytes({ framing }: ServiceRequest): number {
   if (framing.kind === 'none') return 0
-  return Math.min(framing.kind === 'length' ? framing.bytes : Infinity, ORDINARY_BODY_BYTES_MAX)
+  return Math.min(framing.kind === 'length' ? framing.bytes : Infinity, SHAREABLE_BODY_BYTES_MAX)
 }

@@ -1,4 +1,4 @@
-import { unixPathOf } from '../../net/socket/socket-dialer.ts'
+import { parseUnixPath } from '../../net/socket/socket-dialer.ts'
 import { parseHostPort, parsePort } from '../../std/host-port.ts'
 import type { HostPort } from '../../std/host-port.ts'
 
@@ -24,7 +24,7 @@ const PLAIN = { tls: false, h2c: false, basePath: '' }
 
 /** Parses an address in one of the SERVICE_ADDRESS_FORMS. Returns undefined if it is invalid. */
 export function parseServiceAddress(addr: string): ServiceAddress | undefined {
-  const path = unixPathOf(addr)
+  const path = parseUnixPath(addr)
   if (path !== undefined) return { ...PLAIN, host: 'localhost', port: 80, path }
   const port = parsePort(addr)
   if (port !== undefined) return { ...PLAIN, host: 'localhost', port }
@@ -39,7 +39,7 @@ export function parseServiceAddress(addr: string): ServiceAddress | undefined {
 
 /** Returns true if `addr` is in one of the TCP_SERVICE_ADDRESS_FORMS. */
 export function isTcpServiceAddress(addr: string): boolean {
-  return (unixPathOf(addr) ?? parsePort(addr) ?? parseHostPort(addr)) !== undefined
+  return (parseUnixPath(addr) ?? parsePort(addr) ?? parseHostPort(addr)) !== undefined
 }
 
 function fromUrl({ protocol, hostname, port, pathname }: URL): ServiceAddress {

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import type { Fields } from '../../http/fields.ts'
+import type { RawHeaders } from '../../http/headers.ts'
 import type { HttpViolation } from '../../http1/head/violation.ts'
 import type { ServiceResponse } from './service-response.ts'
 
@@ -12,7 +12,7 @@ export interface ServiceCarrier {
   /** Sends the next chunk of the request body. */
   data(bytes: Uint8Array): void
   /** Ends the request body. */
-  end(trailers: Fields): void
+  end(trailers: RawHeaders): void
   /** Resumes reading the response. Called when the tunnel has drained. */
   resume(): void
   /** Called when the response is complete. Releases the connection for reuse, if that is safe. */

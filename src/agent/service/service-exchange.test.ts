@@ -3,7 +3,10 @@ import { Duplex } from 'node:stream'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import type { PooledSocket, PooledSocketHandler } from '../../net/pool/pooled-socket.ts'
 import { FakeStream } from '../../../test/support/fake-stream.ts'
-import { DisappearedClients, type ClientConnection } from '../../net/socket/disappeared-clients.ts'
+import {
+  AbandonedConnections,
+  type TrackedConnection,
+} from '../../net/socket/abandoned-connections.ts'
 import { FailureReasons } from './service-failure.ts'
 import { ServiceTracer } from './service-trace.ts'
 import { ServiceExchange, type ServiceExchangeOptions } from './service-exchange.ts'
@@ -136,7 +139,7 @@ function start(options: Partial<ServiceExchangeOptions> = {}) {
   const stream = new FakeStream()
   const pool = new FakePool()
   const closed = vi.fn()
-  const connections = new DisappearedClients<ClientConnection>()
+  const connections = new AbandonedConnections<TrackedConnection>()
   const failed = vi.fn()
   const exchange = new ServiceExchange(stream, {
     pool,
@@ -293,12 +296,12 @@ test('forwarding → over: a non-HTTP response becomes a 502 and is reported', (
 
 test('forwarding → over: a response timeout, measured from the end of the body, yields a 504', () => {
   const { receive, exchange, stream, closed } = start()
-  expect(exchange.dueMs).toBe(Number.POSITIVE_INFINITY)
+  expect(exchange.deadlineMs).toBe(Number.POSITIVE_INFINITY)
   receive(POST)
-  expect(exchange.dueMs - performance.now()).toBe(10_000)
+  expect(exchange.deadlineMs - performance.now()).toBe(10_000)
   vi.advanceTimersByTime(9_000)
   receive('body')
-  expect(exchange.dueMs - performance.now()).toBe(10_000)
+  expect(exchange.deadlineMs - performance.now()).toBe(10_000)
   exchange.expired()
   expect(stream.calls).toEqual([expect.stringMatching(/^HTTP\/1.1 504 /), 'end'])
   expect(closed).toHaveBeenCalledTimes(1)
@@ -311,7 +314,7 @@ test("forwarding: the timeout is paused while waiting for the rest of the client
   exchange.expired()
   expect(stream.calls).toEqual([])
   receive('0\r\n\r\n')
-  expect(exchange.dueMs - performance.now()).toBe(10_000)
+  expect(exchange.deadlineMs - performance.now()).toBe(10_000)
 })
 
 test('forwarding: the timeout restarts while the service accepts bytes, and fires when it stops', () => {
@@ -319,7 +322,7 @@ test('forwarding: the timeout restarts while the service accepts bytes, and fire
   receive(POST)
   vi.advanceTimersByTime(9_000)
   pool.user?.drained()
-  expect(exchange.dueMs - performance.now()).toBe(10_000)
+  expect(exchange.deadlineMs - performance.now()).toBe(10_000)
   socket().needsDrain = true
   exchange.expired()
   expect(stream.calls[0]).toMatch(/^HTTP\/1.1 504 /)
@@ -328,18 +331,21 @@ test('forwarding: the timeout restarts while the service accepts bytes, and fire
 test.each([
   ['', true],
   ['HTTP/1.1 100 Continue\r\n\r\n', false],
-])('forwarding: with Expect and the interim response %j, the timeout fires: %s', (response, isLate) => {
-  const { receive, respond, exchange, failed } = start()
-  receive(POST.replace('Host', 'Expect: 100-continue\r\nHost'))
-  respond(response)
-  exchange.expired()
-  expect(failed).toHaveBeenCalledTimes(Number(isLate))
-})
+])(
+  'forwarding: with Expect and the interim response %j, the timeout fires: %s',
+  (response, isLate) => {
+    const { receive, respond, exchange, failed } = start()
+    receive(POST.replace('Host', 'Expect: 100-continue\r\nHost'))
+    respond(response)
+    exchange.expired()
+    expect(failed).toHaveBeenCalledTimes(Number(isLate))
+  },
+)
 
 test('forwarding: a grpc-timeout header extends the default timeout', () => {
   const { receive, exchange } = start({ timeoutMs: 120_000 })
   receive(GET.replace('Host', 'grpc-timeout: 5M\r\nHost'))
-  expect(exchange.dueMs - performance.now()).toBe(300_000)
+  expect(exchange.deadlineMs - performance.now()).toBe(300_000)
 })
 
 test('forwarding: the timeout no longer applies once the response has started', () => {
@@ -397,7 +403,7 @@ test('forwarding → spliced: a 101 splices the stream to the socket, then early
   respond(`${SWITCHING}first`)
   expect(stream.calls).toEqual([expect.stringMatching(/^HTTP\/1.1 101 /), 'first'])
   expect(socket().detached.written).toEqual(['early'])
-  expect(exchange.dueMs).toBe(Number.POSITIVE_INFINITY)
+  expect(exchange.deadlineMs).toBe(Number.POSITIVE_INFINITY)
   expect(stream.consumedBytes).toBe(UPGRADE.length + 'early'.length)
   expect([socket().isDestroyed, closed.mock.calls.length]).toEqual([false, 0])
 })

@@ -1,21 +1,29 @@
 import type { Socket } from 'node:net'
 import type { ServiceFailure } from '../../protocol/service-failure.ts'
 import { BodyDecoder, type BodyHandler } from '../../http1/body/body-decoder.ts'
-import { type Fields, fieldValue } from '../../http/fields.ts'
+import { type RawHeaders, headerValue } from '../../http/headers.ts'
 import type { RequestHead } from '../../http1/head/head-parser.ts'
 import { HeadReader } from '../../http1/head/head-reader.ts'
 import type { HttpViolation } from '../../http1/head/violation.ts'
 import { agentTimeoutMs } from '../../http1/response-timeout.ts'
-import { isPlainError } from '../../http2/cause.ts'
+import { isForwardableErrorCode } from '../../http2/close-cause.ts'
 import { ErrorCode } from '../../http2/frame/frame.ts'
-import { badRequest, replyBytes, renderReply, type LocalReply } from '../../net/http/local-reply.ts'
+import {
+  badRequest,
+  serializeReply,
+  renderReply,
+  type LocalReply,
+} from '../../net/http/local-reply.ts'
 import type { HealthCheck } from '../../net/pool/health-check.ts'
 import type { PooledHttp2Connection } from '../../net/pool/pooled-http2-connection.ts'
 import { decodeLatin1 } from '../../net/http/latin1.ts'
 import type { SocketPool } from '../../net/pool/socket-pool.ts'
-import type { Timed } from '../../net/loop/in-flight-set.ts'
+import type { WithDeadline } from '../../net/loop/in-flight-set.ts'
 import { Splice } from '../../net/socket/socket-splice.ts'
-import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
+import type {
+  TrackedConnection,
+  AbandonedConnections,
+} from '../../net/socket/abandoned-connections.ts'
 import { ForbiddenDial } from '../../net/socket/tcp-connection.ts'
 import { assert } from '../../std/assert.ts'
 import { toError } from '../../std/errors.ts'
@@ -23,10 +31,15 @@ import { peerReason, type YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import { Http1Carrier, type Http1CarrierOptions, needsHttp1 } from './http1-carrier.ts'
 import { Http2Carrier } from './http2-carrier.ts'
-import { type Demand, type Http2Pools, needsHttp2, sharingOf } from './http2-pools.ts'
-import { KeptBody } from './kept-body.ts'
+import {
+  type ConnectionRequest,
+  type Http2Pools,
+  needsHttp2,
+  getSharingPolicy,
+} from './http2-pools.ts'
+import { RetryBuffer } from './retry-buffer.ts'
 import type { ServiceCarrier, ServiceCarrierHandler } from './service-carrier.ts'
-import { failureResponse, type FailureReasons } from './service-failure.ts'
+import { buildFailureResponse, type FailureReasons } from './service-failure.ts'
 import { type ReadOptions, readServiceRequest, type ServiceRequest } from './service-request.ts'
 import { ServiceResponse } from './service-response.ts'
 
@@ -40,7 +53,7 @@ export interface ServiceExchangeOptions extends Http1CarrierOptions, ReadOptions
   /** The service's HTTP/1.1 connection pool. */
   readonly pool: Http1CarrierOptions['pool'] & Pick<SocketPool, 'hasBound'>
   /** The service's HTTP/2 connection pools, if it may support HTTP/2. */
-  readonly http2: Pick<Http2Pools, 'prefersHttp1' | 'hasOwnFor' | 'obtain'> | undefined
+  readonly http2: Pick<Http2Pools, 'prefersHttp1' | 'hasDedicatedFor' | 'obtain'> | undefined
   /** Whether clients can half-close an upgraded connection. */
   readonly halfCloses: boolean
   /**
@@ -49,13 +62,13 @@ export interface ServiceExchangeOptions extends Http1CarrierOptions, ReadOptions
   readonly timeoutMs: number
   readonly reasons: FailureReasons
   /** The service's health check. Requests are declined while it is failing. */
-  readonly check?: Pick<HealthCheck, 'failure'> | undefined
+  readonly healthCheck?: Pick<HealthCheck, 'failure'> | undefined
   /** Called when the service is unreachable or does not send a complete response. */
   readonly failed: (failure: ServiceFailure) => void
   /** Called when the pool's dialer denies the target. This does not count as a service failure. */
   readonly forbidden?: (reason: string) => void
   /** Tracks upgraded connections until they close. */
-  readonly connections: Pick<DisappearedClients<ClientConnection>, 'add' | 'remove'>
+  readonly connections: Pick<AbandonedConnections<TrackedConnection>, 'add' | 'remove'>
   /** Receives a copy of the request body as it streams through. */
   readonly bodyCopy?: { push(bytes: Uint8Array): void } | undefined
   /** Called once, when both sides of the exchange are done. */
@@ -63,7 +76,7 @@ export interface ServiceExchangeOptions extends Http1CarrierOptions, ReadOptions
 }
 
 /** The state in which the request and the response are being forwarded, possibly concurrently. */
-interface Forwarding {
+interface ForwardingState {
   readonly kind: 'forwarding'
   readonly request: ServiceRequest
   readonly body: BodyDecoder
@@ -73,23 +86,23 @@ interface Forwarding {
    * Bytes waiting for a carrier or, in an upgrade request, for the 101 response. At most one
    * window.
    */
-  held: Uint8Array[]
+  pending: Uint8Array[]
   /** Set once the request body is complete. */
-  trailers: Fields | undefined
+  trailers: RawHeaders | undefined
   /** The body, buffered for a retry. Set only during the first attempt over HTTP/2. */
-  kept: KeptBody | undefined
-  isResent: boolean
+  retryBuffer: RetryBuffer | undefined
+  isRetry: boolean
   /** Whether the service may have processed the first attempt of a retried request. */
   mayBeProcessed: boolean
 }
 
 type State =
   | { readonly kind: 'reading'; readonly heads: HeadReader }
-  | Forwarding
+  | ForwardingState
   | { readonly kind: 'spliced'; readonly splice: Splice }
   | { readonly kind: 'over' }
 
-const SUCCESSORS = {
+const TRANSITIONS = {
   reading: ['forwarding', 'over'],
   forwarding: ['spliced', 'over'],
   spliced: ['over'],
@@ -115,14 +128,14 @@ const OVER: State = { kind: 'over' }
  *        │ bad head: 400    │ response complete, 502, 504, declined
  *        └──────────────────┴────────────────┴──▶ over      aborted and reset: from every state
  */
-export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Timed {
+export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, WithDeadline {
   readonly response: ServiceResponse
   private readonly stream: Stream
   private readonly options: ServiceExchangeOptions
   private state: State
   private head: RequestHead | undefined
   /** Bytes received from the stream for which no flow-control credit has been returned yet. */
-  private owedBytes = 0
+  private uncreditedBytes = 0
   /** Why the agent responded in place of the service. */
   reason: string | undefined
   /** True if the stream carried a notice that a client connection closed, instead of a request. */
@@ -130,12 +143,12 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
   requestBytes = 0
   private timeoutMs = 0
   slot = 0
-  dueMs = Number.POSITIVE_INFINITY
+  deadlineMs = Number.POSITIVE_INFINITY
 
   constructor(stream: Stream, options: ServiceExchangeOptions) {
     this.stream = stream
     this.options = options
-    this.response = new ServiceResponse(stream, () => this.responded())
+    this.response = new ServiceResponse(stream, () => this.onResponseComplete())
     this.state = { kind: 'reading', heads: new HeadReader(options.headBytesMax, decodeLatin1) }
     stream.attach(this)
   }
@@ -157,7 +170,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
   data(bytes: Uint8Array): void {
     const { state } = this
     if (state.kind === 'over') return
-    this.owedBytes += bytes.length
+    this.uncreditedBytes += bytes.length
     if (state.kind === 'reading') this.readHead(state.heads, bytes)
     else if (state.kind === 'forwarding') this.forward(state, bytes)
     if (!this.isServiceFull) this.returnCredit()
@@ -180,13 +193,13 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
   reset(error?: YamuxError): void {
     this.reason = error && peerReason(error)
     const code = error?.resetCode
-    this.finish(code !== undefined && isPlainError(code) ? code : undefined)
+    this.finish(code !== undefined && isForwardableErrorCode(code) ? code : undefined)
   }
 
   // Request.
 
-  private readHead(heads: HeadReader, bytes: Uint8Array): void {
-    const progress = heads.push(bytes)
+  private readHead(headReader: HeadReader, bytes: Uint8Array): void {
+    const progress = headReader.push(bytes)
     if (progress.kind === 'more') return
     if (progress.kind === 'violation') return this.respond(badRequest(progress.violation.message))
     const request = readServiceRequest(progress.text, this.options)
@@ -196,29 +209,29 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
   }
 
   private startForwarding(request: ServiceRequest, rest: Uint8Array): void {
-    const { headBytesMax: trailerBytesMax, rewrite, check } = this.options
+    const { headBytesMax: trailerBytesMax, rewrite, healthCheck } = this.options
     this.head = request.head
-    this.timeoutMs = agentTimeoutMs(this.options.timeoutMs, request.head.fields)
+    this.timeoutMs = agentTimeoutMs(this.options.timeoutMs, request.head.headers)
     this.response.trace = request.trace
-    if (check?.failure !== undefined) {
-      return this.fail({ cause: 'service_unreachable', reason: check.failure })
+    if (healthCheck?.failure !== undefined) {
+      return this.fail({ cause: 'service_unreachable', reason: healthCheck.failure })
     }
     if (rewrite !== undefined) {
-      this.response.rewrite = (fields) => rewrite.response(fields, request.head.fields)
+      this.response.rewrite = (headers) => rewrite.response(headers, request.head.headers)
     }
     const body = new BodyDecoder(request.framing, this.bodyHandler, {
       decodeLatin1,
       trailerBytesMax,
     })
-    const state: Forwarding = {
+    const state: ForwardingState = {
       kind: 'forwarding',
       request,
       body,
       carrier: undefined,
-      held: [rest],
+      pending: [rest],
       trailers: undefined,
-      kept: undefined,
-      isResent: false,
+      retryBuffer: undefined,
+      isRetry: false,
       mayBeProcessed: false,
     }
     this.setState(state)
@@ -232,56 +245,60 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     this.abort()
   }
 
-  private findCarrier(state: Forwarding): void {
+  private findCarrier(state: ForwardingState): void {
     const { request } = state
     const { http2, pool } = this.options
     if (http2 === undefined || needsHttp1(request, pool)) return this.useHttp1(state)
     // Nodes that support reset codes also mark requests from HTTP/2 clients.
-    const isNeeded = needsHttp2(request, this.stream.peerReadsResetCodes === true)
-    if (http2.prefersHttp1(request, isNeeded)) return this.useHttp1(state)
-    const obtain = (isOrdinary: boolean): void => {
+    const isHttp2Needed = needsHttp2(request, this.stream.peerReadsResetCodes === true)
+    if (http2.prefersHttp1(request, isHttp2Needed)) return this.useHttp1(state)
+    const obtain = (isShareable: boolean): void => {
       if (this.state !== state) return
-      const isWanted = (): boolean => this.state === state
-      const demand = { request, needsHttp2: isNeeded, isOrdinary, isWanted }
-      http2.obtain(demand, (outcome) => {
+      const isActive = (): boolean => this.state === state
+      const connectionRequest = { request, needsHttp2: isHttp2Needed, isShareable, isActive }
+      http2.obtain(connectionRequest, (result) => {
         if (this.state !== state) return
-        if (outcome instanceof Error) this.lost(outcome)
-        else if (outcome === 'http/1.1') this.useHttp1(state)
-        else this.useHttp2(state, demand, outcome)
+        if (result instanceof Error) this.lost(result)
+        else if (result === 'http/1.1') this.useHttp1(state)
+        else this.useHttp2(state, connectionRequest, result)
       })
     }
-    const sharing = sharingOf(request)
+    const sharing = getSharingPolicy(request)
     if (sharing !== 'if-whole') obtain(sharing === 'always')
-    else if (hasWholeBody(state)) obtain(true)
+    else if (hasCompleteBody(state)) obtain(true)
     // The body usually follows in the next frame of the same read. If no dedicated connection is
     // available, treat a request whose body is merely late as shareable, to keep it out of the
     // overflow pool.
-    else setImmediate(() => obtain(hasWholeBody(state) || !http2.hasOwnFor(request)))
+    else setImmediate(() => obtain(hasCompleteBody(state) || !http2.hasDedicatedFor(request)))
   }
 
-  private useHttp2(state: Forwarding, demand: Demand, connection: PooledHttp2Connection): void {
+  private useHttp2(
+    state: ForwardingState,
+    connectionRequest: ConnectionRequest,
+    connection: PooledHttp2Connection,
+  ): void {
     try {
-      this.carry(state, new Http2Carrier(this, demand, connection))
+      this.attachCarrier(state, new Http2Carrier(this, connectionRequest, connection))
     } catch (error) {
       this.lost(toError(error))
     }
   }
 
-  private useHttp1(state: Forwarding): void {
-    this.carry(state, new Http1Carrier(this, state.request, this.options))
+  private useHttp1(state: ForwardingState): void {
+    this.attachCarrier(state, new Http1Carrier(this, state.request, this.options))
   }
 
-  private carry(state: Forwarding, carrier: ServiceCarrier): void {
+  private attachCarrier(state: ForwardingState, carrier: ServiceCarrier): void {
     state.carrier = carrier
-    if (state.isResent) {
-      const sent = state.kept?.bytes
-      state.kept = undefined
-      if (sent !== undefined && sent.length > 0) carrier.data(sent)
+    if (state.isRetry) {
+      const bufferedBody = state.retryBuffer?.bytes
+      state.retryBuffer = undefined
+      if (bufferedBody !== undefined && bufferedBody.length > 0) carrier.data(bufferedBody)
     } else if (carrier instanceof Http2Carrier) {
-      state.kept = new KeptBody()
+      state.retryBuffer = new RetryBuffer()
     }
     if (state.trailers !== undefined) carrier.end(state.trailers)
-    for (const bytes of state.held.splice(0)) this.forward(state, bytes)
+    for (const bytes of state.pending.splice(0)) this.forward(state, bytes)
     if (!this.isServiceFull) this.returnCredit()
   }
 
@@ -289,24 +306,24 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
    * Forwards the request body. In an upgrade request, bytes of the new protocol are held until the
    * 101, because a service that declines the upgrade would parse them as another request.
    */
-  private forward({ carrier, body, request, held }: Forwarding, bytes: Uint8Array): void {
+  private forward({ carrier, body, request, pending }: ForwardingState, bytes: Uint8Array): void {
     if (carrier === undefined) {
-      held.push(bytes)
+      pending.push(bytes)
       return
     }
     const end = body.push(bytes)
     const rest = end === 0 ? bytes : bytes.subarray(end)
     if (body.violation !== undefined) return this.abort()
     if (request.upgrade === undefined || rest.length === 0) return
-    held.push(rest)
-    this.owedBytes -= rest.length
+    pending.push(rest)
+    this.uncreditedBytes -= rest.length
   }
 
   private readonly bodyHandler: BodyHandler = {
     data: (bytes) => {
       this.requestBytes += bytes.length
       this.options.bodyCopy?.push(bytes)
-      if (this.state.kind === 'forwarding') this.state.kept?.push(bytes)
+      if (this.state.kind === 'forwarding') this.state.retryBuffer?.push(bytes)
       this.renewDeadline()
       this.carrier?.data(bytes)
     },
@@ -330,22 +347,22 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
   }
 
   private returnCredit(): void {
-    const { owedBytes } = this
-    this.owedBytes = 0
-    if (owedBytes > 0) this.stream.consumed(owedBytes)
+    const { uncreditedBytes } = this
+    this.uncreditedBytes = 0
+    if (uncreditedBytes > 0) this.stream.consumed(uncreditedBytes)
   }
 
   /** Splices the stream and the socket together after a 101. HTTP framing no longer applies. */
   upgraded(service: Socket, rest: Uint8Array): void {
     const { stream, options, state } = this
     assert(state.kind === 'forwarding', 'a carrier reports an upgrade only in the forwarding state')
-    this.dueMs = Number.POSITIVE_INFINITY
+    this.deadlineMs = Number.POSITIVE_INFINITY
     if (rest.length > 0) stream.write(rest)
     const splice = new Splice(stream, service, () => this.finish(), options.halfCloses)
     options.connections.add(splice)
     this.setState({ kind: 'spliced', splice })
     this.returnCredit()
-    for (const bytes of state.held) splice.data(bytes)
+    for (const bytes of state.pending) splice.data(bytes)
   }
 
   refusedResponse(violation: HttpViolation): void {
@@ -354,8 +371,8 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
 
   resend(isUnprocessed: boolean): boolean {
     const { state } = this
-    if (state.kind !== 'forwarding' || state.kept?.bytes === undefined) return false
-    state.isResent = true
+    if (state.kind !== 'forwarding' || state.retryBuffer?.bytes === undefined) return false
+    state.isRetry = true
     state.mayBeProcessed = !isUnprocessed
     state.carrier = undefined
     this.findCarrier(state)
@@ -366,9 +383,9 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     if (error instanceof ForbiddenDial) return this.forbid(error.message)
     const { state } = this
     const mayBeProcessed = state.kind === 'forwarding' && state.mayBeProcessed
-    const isUntrue = mayBeProcessed && resetCode === ErrorCode.refusedStream
+    const isCodeMisleading = mayBeProcessed && resetCode === ErrorCode.refusedStream
     const failure = this.options.reasons.lost(error, this.carrier?.isEstablished)
-    this.fail(failure, isUntrue ? undefined : resetCode)
+    this.fail(failure, isCodeMisleading ? undefined : resetCode)
   }
 
   /**
@@ -376,14 +393,14 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
    * it.
    */
   expired(): void {
-    if (this.response.status !== 0 || this.awaitsClient) return
-    this.fail(this.options.reasons.late(this.timeoutMs))
+    if (this.response.status !== 0 || this.isWaitingForClient) return
+    this.fail(this.options.reasons.timedOut(this.timeoutMs))
   }
 
   // Response.
 
   /** Ends the stream once the response is complete. */
-  private responded(): void {
+  private onResponseComplete(): void {
     const { state } = this
     assert(state.kind === 'forwarding', 'a response completes only in the forwarding state')
     this.stream.end()
@@ -402,13 +419,13 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
       this.reason = failure.reason
       return this.abort(failure.reason, resetCode)
     }
-    const reply = failureResponse(failure, stream.peerReadsReasons === true)
+    const reply = buildFailureResponse(failure, stream.peerReadsReasons === true)
     if (resetCode !== undefined && stream.peerReadsResetCodes === true) {
-      this.note(reply)
+      this.recordLocalReply(reply)
       return this.abort(failure.reason, resetCode)
     }
     if (failure.cause !== 'service_unreachable') return this.respond(reply)
-    this.note(reply)
+    this.recordLocalReply(reply)
     stream.decline(failure.reason)
     this.finish()
   }
@@ -422,9 +439,9 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
 
   /** Sends a response generated by the agent. */
   private respond(reply: LocalReply): void {
-    this.note(reply)
+    this.recordLocalReply(reply)
     const { trace, status } = this.response
-    const bytes = replyBytes(reply)
+    const bytes = serializeReply(reply)
     const spans = trace?.responded({ status, error: this.reason })
     // Write a single frame, because the node resets the stream once it has read the failure reason.
     this.stream.write(spans === undefined ? bytes : Buffer.concat([bytes, spans]))
@@ -432,15 +449,15 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
     this.finish()
   }
 
-  private note(reply: LocalReply): void {
+  private recordLocalReply(reply: LocalReply): void {
     this.response.status = reply.status
     this.reason = reply.detail ?? reply.error
-    this.response.fields = renderReply(reply).fields
+    this.response.headers = renderReply(reply).headers
   }
 
   private renewDeadline(): void {
     const { timeoutMs } = this
-    if (timeoutMs > 0) this.dueMs = performance.now() + timeoutMs
+    if (timeoutMs > 0) this.deadlineMs = performance.now() + timeoutMs
   }
 
   // State.
@@ -459,15 +476,15 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
   }
 
   /** True if the service has accepted the body so far and the client has yet to send the rest. */
-  private get awaitsClient(): boolean {
+  private get isWaitingForClient(): boolean {
     const { state } = this
     if (state.kind !== 'forwarding' || state.body.done || this.isServiceFull) return false
     // RFC 9110 §10.1.1: the client may be waiting for the service's 100.
-    const isExpecting = fieldValue(state.request.fields, 'expect') !== undefined
+    const isExpecting = headerValue(state.request.headers, 'expect') !== undefined
     return !isExpecting || this.requestBytes > 0 || this.response.hasContinued
   }
 
-  private hasNoBody({ body }: Forwarding): boolean {
+  private hasNoBody({ body }: ForwardingState): boolean {
     return body.done && this.requestBytes === 0
   }
 
@@ -480,16 +497,21 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Ti
   }
 
   private setState(next: State): void {
-    const successors: readonly State['kind'][] = SUCCESSORS[this.state.kind]
-    assert(successors.includes(next.kind), 'the state machine allows this transition')
+    const allowed: readonly State['kind'][] = TRANSITIONS[this.state.kind]
+    assert(allowed.includes(next.kind), 'the state machine allows this transition')
     this.state = next
     if (next.kind === 'over') this.options.closed(this)
   }
 }
 
 /** Returns true if a Content-Length body has arrived in full, without trailers. */
-function hasWholeBody({ request: { framing }, held, trailers, isResent }: Forwarding): boolean {
-  if (isResent || framing.kind !== 'length') return trailers?.length === 0
-  const heldBytes = held.reduce((sum, { length }) => sum + length, 0)
-  return heldBytes === framing.bytes + (framing.hasTrailers === true ? '\r\n'.length : 0)
+function hasCompleteBody({
+  request: { framing },
+  pending,
+  trailers,
+  isRetry,
+}: ForwardingState): boolean {
+  if (isRetry || framing.kind !== 'length') return trailers?.length === 0
+  const pendingBytes = pending.reduce((sum, { length }) => sum + length, 0)
+  return pendingBytes === framing.bytes + (framing.hasTrailers === true ? '\r\n'.length : 0)
 }

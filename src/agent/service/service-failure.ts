@@ -1,6 +1,6 @@
-import { FAILURE_FIELD } from '../../protocol/header-fields.ts'
+import { FAILURE_HEADER } from '../../protocol/piko-headers.ts'
 import {
-  plainReason,
+  sanitizeReason,
   serializeFailure,
   type ServiceFailure,
 } from '../../protocol/service-failure.ts'
@@ -37,42 +37,45 @@ export class FailureReasons {
   lost(error: Error | undefined, wasEstablished = false): ServiceFailure {
     const { address, name } = this
     if (error === undefined) {
-      return failure(
+      return createFailure(
         'service_failed',
         `${name} closed the connection before the end of its response`,
       )
     }
     if (isDialFailure(error)) {
-      return failure('service_unreachable', describeDialFailure(error, address))
+      return createFailure('service_unreachable', describeDialFailure(error, address))
     }
     const tlsFailure = wasEstablished ? undefined : explainTlsFailure(error, this.hasCertificate)
     return tlsFailure === undefined
-      ? failure('service_failed', `read tcp ${name}: ${explainSystemError(error)}`)
-      : failure('service_unreachable', `tls ${name}: ${tlsFailure}`)
+      ? createFailure('service_failed', `read tcp ${name}: ${explainSystemError(error)}`)
+      : createFailure('service_unreachable', `tls ${name}: ${tlsFailure}`)
   }
 
   malformed({ message }: HttpViolation): ServiceFailure {
-    return failure('service_failed', `response of ${this.name} refused: ${message}`)
+    return createFailure('service_failed', `response of ${this.name} refused: ${message}`)
   }
 
-  late(timeoutMs: number): ServiceFailure {
+  timedOut(timeoutMs: number): ServiceFailure {
     const limit = `the listener's timeout of ${formatDuration(timeoutMs)}`
-    return failure('timeout', `${this.name} did not respond within ${limit}`)
+    return createFailure('timeout', `${this.name} did not respond within ${limit}`)
   }
 }
 
 /** Builds the agent's error response. With `includesReason`, a header tells the node the reason. */
-export function failureResponse(told: ServiceFailure, isTold: boolean): LocalReply {
-  const isTimeout = told.cause === 'timeout'
+export function buildFailureResponse(
+  serviceFailure: ServiceFailure,
+  includesReason: boolean,
+): LocalReply {
+  const isTimeout = serviceFailure.cause === 'timeout'
   const reply = {
     ...(isTimeout ? ERROR_REPLIES.timeout : ERROR_REPLIES.unreachable),
-    detail: told.reason,
+    detail: serviceFailure.reason,
   }
-  if (!isTold) return reply
-  const fields = { Connection: FAILURE_FIELD, [FAILURE_FIELD]: serializeFailure(told) }
-  return { ...reply, fields }
+  if (!includesReason) return reply
+  const headers = { Connection: FAILURE_HEADER, [FAILURE_HEADER]: serializeFailure(serviceFailure) }
+  return { ...reply, headers }
 }
 
-function failure(cause: ServiceFailure['cause'], reason: string): ServiceFailure {
-  return { cause, reason: plainReason(reason) }
+function createFailure(cause: ServiceFailure['cause'], reason: string): ServiceFailure {
+  return { cause, reason: sanitizeReason(reason) }
 }

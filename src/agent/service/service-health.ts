@@ -46,14 +46,14 @@ export class ServiceHealth {
   }
 
   /** Records that a request reached the service. */
-  reached(): void {
-    if (this.state !== 'up') this.settle('up')
+  markUp(): void {
+    if (this.state !== 'up') this.setState('up')
   }
 
   /** Records that a request could not connect to the service. */
-  unreachable(): void {
+  markDown(): void {
     if (this.state === 'down' || this.options.check !== undefined) return
-    this.settle('down')
+    this.setState('down')
     this.timer = setInterval(() => this.check(), CHECK_INTERVAL_MS).unref()
   }
 
@@ -62,7 +62,7 @@ export class ServiceHealth {
     this.cancelCheck()
   }
 
-  private settle(state: 'up' | 'down'): void {
+  private setState(state: 'up' | 'down'): void {
     this.stop()
     this.state = state
   }
@@ -70,8 +70,8 @@ export class ServiceHealth {
   private check(): void {
     this.cancelCheck()
     let socket: Socket | undefined
-    const cancelDial = this.dialer.dial(this.options.address, {}, (outcome) => {
-      if (outcome instanceof Socket) socket = this.finishCheck(outcome)
+    const cancelDial = this.dialer.dial(this.options.address, {}, (result) => {
+      if (result instanceof Socket) socket = this.finishCheck(result)
     })
     const timeout = setTimeout(() => this.cancelCheck(), CHECK_TIMEOUT_MS).unref()
     this.cancelCheck = () => {
@@ -84,15 +84,15 @@ export class ServiceHealth {
   /**
    * Completes a check after the TCP connect. A TLS service must also present a trusted certificate.
    */
-  private finishCheck(connected: Socket): Socket {
+  private finishCheck(tcpSocket: Socket): Socket {
     const { tls, address } = this.options
     const socket =
       tls === undefined
-        ? connected
-        : connectTls({ ...tls().connectOptions(address.host), socket: connected })
+        ? tcpSocket
+        : connectTls({ ...tls().connectOptions(address.host), socket: tcpSocket })
     socket.on('error', () => socket.destroy())
-    if (tls === undefined) setImmediate(() => this.reached())
-    else socket.once('secureConnect', () => this.reached())
+    if (tls === undefined) setImmediate(() => this.markUp())
+    else socket.once('secureConnect', () => this.markUp())
     return socket
   }
 }

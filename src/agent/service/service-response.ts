@@ -1,10 +1,10 @@
 import { HAS_TRAILERS } from '../../protocol/late-trailers.ts'
 import type { BodyFraming } from '../../http1/body/body-framing.ts'
-import { staysOpen } from '../../http/connection.ts'
-import type { Fields } from '../../http/fields.ts'
+import { isKeepAlive } from '../../http/connection.ts'
+import type { RawHeaders } from '../../http/headers.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import { formatResponseHead } from '../../http1/head/head-writer.ts'
-import { wantsUpgrade, withoutHopByHop } from '../../http/hop-by-hop.ts'
+import { getUpgradeProtocols, withoutHopByHop } from '../../http/hop-by-hop.ts'
 import type { ResponseHandler } from '../../http1/response-reader.ts'
 import { encodeChunk, encodeLastChunk, encodeTrailers } from '../../net/http/chunked-body.ts'
 import { encodeLatin1 } from '../../net/http/latin1.ts'
@@ -12,20 +12,20 @@ import type { Stream } from '../../yamux/session.ts'
 import type { ServiceTrace } from './service-trace.ts'
 
 /** A first body chunk up to this size is sent in the same frame as the head. */
-const JOIN_BYTES_MAX = 4_096
+const COALESCE_BYTES_MAX = 4_096
 
 /** Writes a service's response to the tunnel stream, re-framing the body, then ends the stream. */
 export class ServiceResponse implements ResponseHandler {
   private readonly stream: Stream
   /** Called once the whole body has been written to the stream. */
-  private readonly completed: () => void
+  private readonly onComplete: () => void
   private chunked = false
   /** Whether trailers follow a Content-Length body. */
   private hasLateTrailers = false
   /** The response head, held back so that it can share a frame with the first body chunk. */
-  private headText = ''
+  private pendingHead = ''
   status = 0
-  fields: Fields = []
+  headers: RawHeaders = []
   byteCount = 0
   /** Whether the service has sent 100 Continue. */
   hasContinued = false
@@ -36,32 +36,32 @@ export class ServiceResponse implements ResponseHandler {
   /** Set if the request is traced. */
   trace: ServiceTrace | undefined
   /** Rewrites the headers sent to the client. `headers` keeps the service's originals. */
-  rewrite: ((fields: Fields) => Fields) | undefined
+  rewrite: ((headers: RawHeaders) => RawHeaders) | undefined
 
-  constructor(stream: Stream, completed: () => void) {
+  constructor(stream: Stream, onComplete: () => void) {
     this.stream = stream
-    this.completed = completed
+    this.onComplete = onComplete
   }
 
   informational(head: ResponseHead): void {
     this.hasContinued ||= head.status === 100
-    this.headText = formatHead(head, withoutHopByHop(head.fields))
+    this.pendingHead = formatHead(head, withoutHopByHop(head.headers))
     this.flush()
   }
 
   head(head: ResponseHead, framing: BodyFraming): void {
     this.status = head.status
-    this.fields = withoutHopByHop(head.fields)
+    this.headers = withoutHopByHop(head.headers)
     // A close-delimited body must be sent chunked if spans follow it on the stream.
-    const isEndless = framing.kind === 'until-close' && this.trace?.isReturned === true
-    this.chunked = framing.kind === 'chunked' || isEndless
+    const needsChunking = framing.kind === 'until-close' && this.trace?.sendsSpansToNode === true
+    this.chunked = framing.kind === 'chunked' || needsChunking
     this.hasLateTrailers = framing.kind === 'length' && framing.hasTrailers === true
     this.keepsAlive =
       framing.kind !== 'until-close' &&
       head.status !== 101 &&
-      staysOpen(head.fields, head.minorVersion)
-    const fields = this.rewrite?.(this.fields) ?? this.fields
-    this.headText = formatHead(head, [...fields, ...this.connectionFields(head)])
+      isKeepAlive(head.headers, head.minorVersion)
+    const headers = this.rewrite?.(this.headers) ?? this.headers
+    this.pendingHead = formatHead(head, [...headers, ...this.connectionHeaders(head)])
     // An upgraded connection may last for days, so the trace covers only the handshake.
     if (head.status === 101) this.trace?.ended(head)
   }
@@ -70,8 +70,8 @@ export class ServiceResponse implements ResponseHandler {
     this.byteCount += bytes.length
     if (this.chunked) {
       this.flush()
-      for (const piece of encodeChunk(bytes)) this.writable = this.stream.writeLent(piece)
-    } else if (this.headText !== '' && bytes.length <= JOIN_BYTES_MAX) {
+      for (const buffer of encodeChunk(bytes)) this.writable = this.stream.writeLent(buffer)
+    } else if (this.pendingHead !== '' && bytes.length <= COALESCE_BYTES_MAX) {
       this.writeWithHead(bytes)
     } else {
       this.flush()
@@ -79,35 +79,35 @@ export class ServiceResponse implements ResponseHandler {
     }
   }
 
-  end(trailers: Fields): void {
+  end(trailers: RawHeaders): void {
     this.flush()
     if (this.chunked) this.stream.write(encodeLastChunk(trailers))
     else if (this.hasLateTrailers) this.stream.write(encodeTrailers(trailers))
     const spans = this.trace?.responded({ status: this.status })
     if (spans !== undefined && spans.length > 0) this.stream.write(spans)
-    this.completed()
+    this.onComplete()
   }
 
   /** Sends the head if it is being held back. */
   flush(): void {
-    if (this.headText === '') return
-    this.writable = this.stream.write(encodeLatin1(this.headText))
-    this.headText = ''
+    if (this.pendingHead === '') return
+    this.writable = this.stream.write(encodeLatin1(this.pendingHead))
+    this.pendingHead = ''
   }
 
   /** Writes the head and the first bytes of the body as one frame. */
   private writeWithHead(bytes: Uint8Array): void {
-    const { headText } = this
-    const joined = Buffer.allocUnsafe(headText.length + bytes.length)
-    joined.write(headText, 'latin1')
-    joined.set(bytes, headText.length)
-    this.headText = ''
+    const { pendingHead } = this
+    const joined = Buffer.allocUnsafe(pendingHead.length + bytes.length)
+    joined.write(pendingHead, 'latin1')
+    joined.set(bytes, pendingHead.length)
+    this.pendingHead = ''
     this.writable = this.stream.write(joined)
   }
 
-  private connectionFields(head: ResponseHead): Fields {
+  private connectionHeaders(head: ResponseHead): RawHeaders {
     if (head.status === 101) {
-      return ['Connection', 'Upgrade', 'Upgrade', wantsUpgrade(head.fields) ?? '']
+      return ['Connection', 'Upgrade', 'Upgrade', getUpgradeProtocols(head.headers) ?? '']
     }
     if (this.hasLateTrailers) return ['Connection', `close, ${HAS_TRAILERS}`]
     return this.chunked
@@ -116,6 +116,6 @@ export class ServiceResponse implements ResponseHandler {
   }
 }
 
-function formatHead(head: ResponseHead, fields: Fields): string {
-  return formatResponseHead({ ...head, minorVersion: 1, fields })
+function formatHead(head: ResponseHead, headers: RawHeaders): string {
+  return formatResponseHead({ ...head, minorVersion: 1, headers })
 }

@@ -1,8 +1,12 @@
-import { TRACE_FIELD } from '../../protocol/header-fields.ts'
-import { type Fields, fieldValue, isField, withoutField } from '../../http/fields.ts'
+import { TRACE_HEADER } from '../../protocol/piko-headers.ts'
+import { type RawHeaders, headerValue, isHeader, withoutHeader } from '../../http/headers.ts'
 import type { RequestHead } from '../../http1/head/head-parser.ts'
 import { RequestAttributes } from '../../tracing/request-attributes.ts'
-import { formatServiceCall, type ServiceCall, spansOf } from '../../tracing/returned-spans.ts'
+import {
+  formatServiceCall,
+  type ServiceCall,
+  buildAgentSpans,
+} from '../../tracing/returned-spans.ts'
 import type { Sampler } from '../../tracing/sampler.ts'
 import { epochOffsetMs, newSpanId, newTraceId, type SpanSink } from '../../tracing/span.ts'
 import {
@@ -11,7 +15,7 @@ import {
   type SpanContext,
 } from '../../tracing/trace-context.ts'
 
-const NOTHING = new Uint8Array(0)
+const EMPTY = new Uint8Array(0)
 
 /** The span exporter and sampler of an agent that has its own collector. */
 export interface AgentCollector {
@@ -29,7 +33,7 @@ export interface ServiceTracerOptions {
 /** Starts traces for the sampled requests to one service. */
 export class ServiceTracer {
   private readonly collector: AgentCollector | undefined
-  private readonly target: Target
+  private readonly target: TraceTarget
 
   constructor({ collector, endpointId, service }: ServiceTracerOptions) {
     this.collector = collector
@@ -42,18 +46,18 @@ export class ServiceTracer {
    */
   begin(head: RequestHead, isUpgrade: boolean): ServiceTrace | undefined {
     const { collector, target } = this
-    const value = fieldValue(head.fields, TRACE_FIELD)
+    const value = headerValue(head.headers, TRACE_HEADER)
     if (value === undefined) {
-      const sampled = collector?.sampler.sample(head.fields, '')
+      const sampled = collector?.sampler.sample(head.headers, '')
       if (collector === undefined || sampled === undefined) return undefined
       return new ServiceTrace(sampled.parent, { head, target, sink: collector.spans })
     }
-    head.fields = withoutField(head.fields, TRACE_FIELD)
+    head.headers = withoutHeader(head.headers, TRACE_HEADER)
     const parent = parseTraceparent(value)
     if (parent === undefined) return undefined
     if (collector === undefined && isUpgrade) {
       // Spans cannot follow the response, because the upgraded protocol takes over the stream.
-      head.fields = withCause(head.fields, parent)
+      head.headers = withTraceContext(head.headers, parent)
       return undefined
     }
     return new ServiceTrace(parent, { head, target, sink: collector?.spans })
@@ -69,7 +73,7 @@ interface TracedResponse {
 
 interface ServiceTraceOptions {
   readonly head: RequestHead
-  readonly target: Target
+  readonly target: TraceTarget
   readonly sink: SpanSink | undefined
 }
 
@@ -85,7 +89,7 @@ export class ServiceTrace {
   private readonly agentId = newSpanId()
   private readonly serviceId = newSpanId()
   private readonly startedMs = performance.now()
-  private isOver = false
+  private isEnded = false
 
   constructor(parent: SpanContext | undefined, options: ServiceTraceOptions) {
     this.traceId = parent?.traceId ?? newTraceId()
@@ -94,36 +98,37 @@ export class ServiceTrace {
   }
 
   /** True if the spans are sent to the node, which requires a response with explicit framing. */
-  get isReturned(): boolean {
+  get sendsSpansToNode(): boolean {
     return this.options.sink === undefined
   }
 
   /** Returns the request headers with this trace's context, for sending to the service. */
-  fieldsOf(fields: Readonly<Fields>): Fields {
-    return withCause(fields, { traceId: this.traceId, spanId: this.serviceId })
+  injectHeaders(headers: Readonly<RawHeaders>): RawHeaders {
+    return withTraceContext(headers, { traceId: this.traceId, spanId: this.serviceId })
   }
 
   /** Called when the response is complete. Returns the span data to write after it, if any. */
   responded(response: TracedResponse): Uint8Array {
-    if (!this.isReturned) this.ended(response)
-    this.isOver = true
-    return this.isReturned ? formatServiceCall(this.callOf(response)) : NOTHING
+    if (!this.sendsSpansToNode) this.ended(response)
+    this.isEnded = true
+    return this.sendsSpansToNode ? formatServiceCall(this.toServiceCall(response)) : EMPTY
   }
 
   /** Ends the trace. Without a response, the spans are exported only if there is a collector. */
   ended(response: TracedResponse): void {
     const { sink, target, head } = this.options
-    if (this.isOver) return
-    this.isOver = true
+    if (this.isEnded) return
+    this.isEnded = true
     if (sink === undefined) return
     const { traceId, startedMs } = this
     const { endpointId } = target
     const startMs = startedMs + epochOffsetMs()
     const request = { traceId, startMs, endpointId, method: head.method }
-    for (const span of spansOf(this.callOf(response), request, target.attributes)) sink.add(span)
+    for (const span of buildAgentSpans(this.toServiceCall(response), request, target.attributes))
+      sink.add(span)
   }
 
-  private callOf({ status, error }: TracedResponse): ServiceCall {
+  private toServiceCall({ status, error }: TracedResponse): ServiceCall {
     return {
       parentId: this.parent?.spanId ?? '',
       agentId: this.agentId,
@@ -137,21 +142,21 @@ export class ServiceTrace {
 }
 
 /** Sets `traceparent` to `context`. Drops `tracestate` if it belongs to a different trace. */
-function withCause(fields: Readonly<Fields>, context: SpanContext): Fields {
-  const replaced = fieldValue(fields, 'traceparent')
-  const isContinued = replaced?.includes(context.traceId) === true
-  const kept: Fields = []
-  for (let i = 0; i < fields.length; i += 2) {
-    const name = fields[i] as string
-    const isStale = isField(name, 'traceparent') || (!isContinued && isField(name, 'tracestate'))
-    if (!isStale) kept.push(name, fields[i + 1] as string)
+function withTraceContext(headers: Readonly<RawHeaders>, context: SpanContext): RawHeaders {
+  const oldTraceparent = headerValue(headers, 'traceparent')
+  const isContinued = oldTraceparent?.includes(context.traceId) === true
+  const result: RawHeaders = []
+  for (let i = 0; i < headers.length; i += 2) {
+    const name = headers[i] as string
+    const isStale = isHeader(name, 'traceparent') || (!isContinued && isHeader(name, 'tracestate'))
+    if (!isStale) result.push(name, headers[i + 1] as string)
   }
-  kept.push('traceparent', formatTraceparent(context, replaced))
-  return kept
+  result.push('traceparent', formatTraceparent(context, oldTraceparent))
+  return result
 }
 
 /** The endpoint and service that the spans describe. */
-interface Target {
+interface TraceTarget {
   readonly endpointId: string
   readonly attributes: RequestAttributes
   readonly service: { readonly host: string; readonly port: number }

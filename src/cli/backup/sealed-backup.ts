@@ -13,8 +13,8 @@ import { CodedError } from '../../std/errors.ts'
  */
 const FORMAT = 1
 const FIRST_LINE = Buffer.from(`piko backup ${FORMAT}\n`)
-const NONCE_AT = FIRST_LINE.length + 16
-const HEAD_BYTES = NONCE_AT + 12
+const NONCE_OFFSET = FIRST_LINE.length + 16
+const HEADER_BYTES = NONCE_OFFSET + 12
 const TAG_BYTES = 16
 const CHECKSUM_BYTES = 32
 /**
@@ -23,7 +23,7 @@ const CHECKSUM_BYTES = 32
 const SCRYPT = { N: 2 ** 15, r: 8, p: 3, maxmem: 64 * 1024 * 1024 }
 
 /** The chunk size for decryption. */
-const PIECE_BYTES = 64 * 1024
+const CHUNK_BYTES = 64 * 1024
 const NEWLINE = 0x0a
 
 /** A backup file cannot be decrypted. The message is meant to follow the file name. */
@@ -34,23 +34,25 @@ export class BackupError extends CodedError<'foreign' | 'format' | 'damaged' | '
 /**
  * Encrypts the records and yields the file's bytes, holding at most one page of records in memory.
  */
-export async function* sealedBackup(
+export async function* sealBackup(
   pages: AsyncIterable<readonly object[]> | Iterable<readonly object[]>,
   passphrase: string,
 ): AsyncGenerator<Buffer> {
-  const head = Buffer.concat([FIRST_LINE, randomBytes(HEAD_BYTES - FIRST_LINE.length)])
-  const key = await keyOf(passphrase, head)
-  const cipher = createCipheriv('aes-256-gcm', key, head.subarray(NONCE_AT)).setAAD(head)
+  const header = Buffer.concat([FIRST_LINE, randomBytes(HEADER_BYTES - FIRST_LINE.length)])
+  const key = await deriveKey(passphrase, header)
+  const cipher = createCipheriv('aes-256-gcm', key, header.subarray(NONCE_OFFSET)).setAAD(header)
   const checksum = createHash('sha256')
-  const summed = (bytes: Buffer) => {
+  const addToChecksum = (bytes: Buffer) => {
     checksum.update(bytes)
     return bytes
   }
-  yield summed(head)
+  yield addToChecksum(header)
   for await (const records of pages) {
-    yield summed(cipher.update(records.map((record) => `${JSON.stringify(record)}\n`).join('')))
+    yield addToChecksum(
+      cipher.update(records.map((record) => `${JSON.stringify(record)}\n`).join('')),
+    )
   }
-  yield summed(Buffer.concat([cipher.final(), cipher.getAuthTag()]))
+  yield addToChecksum(Buffer.concat([cipher.final(), cipher.getAuthTag()]))
   yield checksum.digest()
 }
 
@@ -61,20 +63,20 @@ export interface OpenedBackup {
 }
 
 /** Decrypts a backup. Rejects with a BackupError unless the whole file is authentic. */
-export async function openedBackup(file: Buffer, passphrase: string): Promise<OpenedBackup> {
-  const sealed = checked(file)
-  const key = await keyOf(passphrase, sealed)
+export async function openBackup(file: Buffer, passphrase: string): Promise<OpenedBackup> {
+  const sealed = verifyChecksum(file)
+  const key = await deriveKey(passphrase, sealed)
   // The authentication tag comes last, so verify the whole file in a first pass before parsing.
   let count = 0
-  for (const lines = linesOf(sealed, key); lines.next().done !== true;) count += 1
+  for (const lines = decryptLines(sealed, key); lines.next().done !== true;) count += 1
   function* records(): Generator<object> {
-    for (const line of linesOf(sealed, key)) yield JSON.parse(line.toString()) as object
+    for (const line of decryptLines(sealed, key)) yield JSON.parse(line.toString()) as object
   }
   return { count, records: records() }
 }
 
 /** Verifies the format and checksum, and returns the file without the checksum. */
-function checked(file: Buffer): Buffer {
+function verifyChecksum(file: Buffer): Buffer {
   const format = /^piko backup (\d+)\n/.exec(file.toString('latin1', 0, 32))?.[1]
   if (format === undefined) throw new BackupError('foreign', 'it is not a Piko backup')
   if (format !== String(FORMAT)) {
@@ -82,20 +84,20 @@ function checked(file: Buffer): Buffer {
   }
   const sealed = file.subarray(0, -CHECKSUM_BYTES)
   const checksum = createHash('sha256').update(sealed).digest()
-  const isWhole = checksum.equals(file.subarray(-CHECKSUM_BYTES))
-  if (isWhole && sealed.length >= HEAD_BYTES + TAG_BYTES) return sealed
+  const isIntact = checksum.equals(file.subarray(-CHECKSUM_BYTES))
+  if (isIntact && sealed.length >= HEADER_BYTES + TAG_BYTES) return sealed
   throw new BackupError('damaged', 'the file is damaged or incomplete')
 }
 
 /** Yields the decrypted lines. Throws after the last line if the key is wrong. */
-function* linesOf(sealed: Buffer, key: Buffer): Generator<Buffer> {
-  const head = sealed.subarray(0, HEAD_BYTES)
-  const body = sealed.subarray(HEAD_BYTES, -TAG_BYTES)
-  const cipher = createDecipheriv('aes-256-gcm', key, head.subarray(NONCE_AT))
-  cipher.setAAD(head).setAuthTag(sealed.subarray(-TAG_BYTES))
+function* decryptLines(sealed: Buffer, key: Buffer): Generator<Buffer> {
+  const header = sealed.subarray(0, HEADER_BYTES)
+  const body = sealed.subarray(HEADER_BYTES, -TAG_BYTES)
+  const cipher = createDecipheriv('aes-256-gcm', key, header.subarray(NONCE_OFFSET))
+  cipher.setAAD(header).setAuthTag(sealed.subarray(-TAG_BYTES))
   let rest = Buffer.alloc(0)
-  for (let at = 0; at < body.length; at += PIECE_BYTES) {
-    const plain = Buffer.concat([rest, cipher.update(body.subarray(at, at + PIECE_BYTES))])
+  for (let offset = 0; offset < body.length; offset += CHUNK_BYTES) {
+    const plain = Buffer.concat([rest, cipher.update(body.subarray(offset, offset + CHUNK_BYTES))])
     let start = 0
     for (let end = plain.indexOf(NEWLINE); end !== -1; end = plain.indexOf(NEWLINE, start)) {
       yield plain.subarray(start, end)
@@ -110,8 +112,8 @@ function* linesOf(sealed: Buffer, key: Buffer): Generator<Buffer> {
   }
 }
 
-async function keyOf(passphrase: string, head: Buffer): Promise<Buffer> {
-  const salt = head.subarray(FIRST_LINE.length, NONCE_AT)
+async function deriveKey(passphrase: string, header: Buffer): Promise<Buffer> {
+  const salt = header.subarray(FIRST_LINE.length, NONCE_OFFSET)
   // Normalize, because systems encode accented letters differently.
   const text = passphrase.normalize('NFC')
   return new Promise((resolve, reject) => {

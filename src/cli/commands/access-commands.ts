@@ -3,7 +3,7 @@ import { section } from '../../config/schema/section.ts'
 import { text } from '../../config/schema/text-fields.ts'
 import type { RuleDocument } from '../../server/features/access/rule-documents.ts'
 import type { ExplanationDocument } from '../../server/features/access/rule-operations.ts'
-import { accessRuleSection, ruleSettings } from '../../server/access/rules/settings.ts'
+import { accessRuleSection, toRuleSettings } from '../../server/access/rules/settings.ts'
 import { type Command, defineCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { callApi } from '../status/admin-client.ts'
@@ -20,7 +20,7 @@ const list = listCommand({
   description:
     'Lists the rules in evaluation order. Rules from the configuration file have no name.',
   examples: ['piko status access --output table'],
-  own: section({}),
+  flags: section({}),
   headings: ['RULE', 'NAME', 'ENDPOINT', 'TENANT', 'PATH', 'ADMITS'],
   row: ({ number, name = '', endpoint, tenant = '', path = '', admits, invalid }: RuleDocument) => [
     number,
@@ -38,17 +38,17 @@ const setRule = adminCommand({
   summary: 'Create or replace an access rule',
   description:
     'All nodes apply the rule within 2 s. Rules from the configuration are evaluated first, ' +
-      'then these rules in name order. Without --allow, the rule denies everyone.',
+    'then these rules in name order. Without --allow, the rule denies everyone.',
   examples: [
     'piko admin set-rule www --endpoint www --allow public --rate 100/s',
     "piko admin set-rule grafana --endpoint grafana --allow login --claims 'groups: ops'",
   ],
-  own: accessRuleSection,
-  call: ({ positionals: [name = ''], own }) => ({
-    what: `set rule ${JSON.stringify(name)}`,
+  flags: accessRuleSection,
+  call: ({ positionals: [name = ''], flags }) => ({
+    operation: `set rule ${JSON.stringify(name)}`,
     method: 'PUT',
     path: `access/rules/${encodeURIComponent(name)}`,
-    body: ruleSettings(own),
+    body: toRuleSettings(flags),
   }),
 })
 
@@ -58,9 +58,9 @@ const deleteRule = adminCommand({
   summary: 'Delete an access rule',
   description: 'Requests to its endpoints then fall through to later rules, or to proxy.auth.',
   examples: ['piko admin delete-rule www'],
-  own: section({}),
+  flags: section({}),
   call: ({ positionals: [name = ''] }) => ({
-    what: `delete rule ${JSON.stringify(name)}`,
+    operation: `delete rule ${JSON.stringify(name)}`,
     method: 'DELETE',
     path: `access/rules/${encodeURIComponent(name)}`,
   }),
@@ -72,29 +72,37 @@ const explain = defineCommand({
   summary: 'Show which access rule applies to a URL, and why',
   description:
     'Asks a node who is allowed to access the URL, without sending a request to the ' +
-      'endpoint. For a TCP connection, use the path /_piko/v1/tcp/<endpoint>.',
+    'endpoint. For a TCP connection, use the path /_piko/v1/tcp/<endpoint>.',
   examples: [
     'piko access explain https://grafana.piko.example.com/api/health',
     'piko access explain /api/health --endpoint grafana',
   ],
   root: apiConfig,
-  own: section({
-    endpoint: text({ ifEmpty: 'harmless', help: 'Endpoint, as if the request had sent it in x-piko-endpoint.' }),
+  flags: section({
+    endpoint: text({
+      ifEmpty: 'harmless',
+      help: 'Endpoint, as if the request had sent it in x-piko-endpoint.',
+    }),
     tenant: text({
       ifEmpty: 'harmless',
       help: 'Tenant of the request, if its host does not determine one.',
     }),
   }),
-  async run({ config, own, positionals: [written = ''], context }) {
+  async run({ config, flags, positionals: [urlArgument = ''], context }) {
     // Strip the share link token: it is a secret, and rules ignore the query anyway.
-    const url = written.replace(new RegExp(`[?&]${LINK_PARAMETER}=.*`), '')
-    const query = { url, ...own }
-    const call = { what: `explain ${url}`, method: 'GET', path: 'access/explain', query } as const
+    const url = urlArgument.replace(new RegExp(`[?&]${LINK_PARAMETER}=.*`), '')
+    const query = { url, ...flags }
+    const call = {
+      operation: `explain ${url}`,
+      method: 'GET',
+      path: 'access/explain',
+      query,
+    } as const
     const value = (await callApi(config, call)) as ExplanationDocument
     const paths = value.host_path === undefined ? [] : [value.host_path, value.path]
     const rows = [[value.endpoint_id, ...paths, value.admits, value.applied.join(' '), value.why]]
-    const ofPaths = paths.length === 0 ? [] : ['HOST PATH', 'SERVICE GETS']
-    const headings = ['ENDPOINT', ...ofPaths, 'ADMITS', 'RULES', 'WHY']
+    const pathHeadings = paths.length === 0 ? [] : ['HOST PATH', 'SERVICE GETS']
+    const headings = ['ENDPOINT', ...pathHeadings, 'ADMITS', 'RULES', 'WHY']
     context.print(renderStatus({ value, headings, rows }, config.output))
     return ExitCode.ok
   },

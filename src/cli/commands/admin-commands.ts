@@ -9,22 +9,22 @@ import { apiConfig } from '../status/settings.ts'
 import { renderResult, writeWarnings } from '../status/status-output.ts'
 import { UsageError } from '../usage.ts'
 
-interface AdminCommandOptions<Own extends Section> {
+interface AdminCommandOptions<Flags extends Section> {
   /** The subcommand after `piko admin`: one word, or two separated by a space. */
   readonly word: string
   readonly arguments: string
   readonly summary: string
   readonly description: string
   readonly examples: readonly string[]
-  readonly own: Own
-  readonly call: (invocation: Invocation<typeof apiConfig, Own>) => ApiCall
+  readonly flags: Flags
+  readonly call: (invocation: Invocation<typeof apiConfig, Flags>) => ApiCall
 }
 
 /** Defines a command that makes one mutating admin API call and prints the response. */
-export function adminCommand<Own extends Section>(options: AdminCommandOptions<Own>): Command {
-  const { word, call, ...texts } = options
+export function adminCommand<Flags extends Section>(options: AdminCommandOptions<Flags>): Command {
+  const { word, call, ...helpInfo } = options
   return defineCommand({
-    ...texts,
+    ...helpInfo,
     words: ['admin', ...word.split(' ')],
     root: apiConfig,
     async run(invocation) {
@@ -45,10 +45,10 @@ const drain = adminCommand({
   summary: 'Drain a node before maintenance',
   description:
     'The node reports itself as not ready, so load balancers route around it, and its ' +
-      'tunnels move to other nodes. It keeps serving clients, so no requests fail. "local" ' +
-      'means the node that receives this command.',
+    'tunnels move to other nodes. It keeps serving clients, so no requests fail. "local" ' +
+    'means the node that receives this command.',
   examples: ['piko admin drain n2'],
-  own: NO_FLAGS,
+  flags: NO_FLAGS,
   call: ({ positionals: [id] }) => nodeCall('POST', 'drain', id),
 })
 
@@ -58,7 +58,7 @@ const undrain = adminCommand({
   summary: 'Return a drained node to service',
   description: 'The node becomes ready again and accepts tunnels. A restart has the same effect.',
   examples: ['piko admin undrain n2'],
-  own: NO_FLAGS,
+  flags: NO_FLAGS,
   call: ({ positionals: [id] }) => nodeCall('DELETE', 'drain', id),
 })
 
@@ -68,9 +68,9 @@ const rebalance = adminCommand({
   summary: "Move a node's above-average tunnels to other nodes",
   description:
     'Asks agents to move tunnels to nodes that have fewer. No requests fail. If ' +
-      'upstream.rebalance is set, nodes do this automatically and gradually.',
+    'upstream.rebalance is set, nodes do this automatically and gradually.',
   examples: ['piko admin rebalance n1'],
-  own: NO_FLAGS,
+  flags: NO_FLAGS,
   call: ({ positionals: [id] }) => nodeCall('POST', 'rebalance', id),
 })
 
@@ -80,12 +80,12 @@ const disconnect = adminCommand({
   summary: 'Ask an agent to close a tunnel',
   description:
     'The agent opens a replacement tunnel first, to another node if possible, so no requests ' +
-      'fail. "piko status tunnels" lists the ids. To stop an agent from reconnecting, revoke ' +
-      'its token or block its endpoint.',
+    'fail. "piko status tunnels" lists the ids. To stop an agent from reconnecting, revoke ' +
+    'its token or block its endpoint.',
   examples: ['piko admin disconnect n1.4fe2a0c1'],
-  own: NO_FLAGS,
+  flags: NO_FLAGS,
   call: ({ positionals: [id = ''] }) => ({
-    what: `disconnect tunnel ${JSON.stringify(id)}`,
+    operation: `disconnect tunnel ${JSON.stringify(id)}`,
     method: 'POST',
     path: `tunnels/${encodeURIComponent(id)}/disconnect`,
   }),
@@ -97,21 +97,24 @@ const block = adminCommand({
   summary: 'Temporarily block an endpoint',
   description:
     "Within 2 s, all nodes close the endpoint's tunnels, reject its agents (which keep " +
-      'retrying), and respond to its clients with 403.',
+    'retrying), and respond to its clients with 403.',
   examples: [
     'piko admin block orders --for 2h --reason abuse',
     'piko admin block orders --tenant acme',
   ],
-  own: section({
+  flags: section({
     forMs: duration({ default: '1h', max: '8784h', help: 'How long the block lasts.' }),
     reason: text({ ifEmpty: 'harmless', help: 'Reason for the block, shown to other operators.' }),
     tenant,
   }),
-  call: ({ positionals: [id = ''], own }) => ({
-    ...endpointCall(id, own.tenant, 'block'),
+  call: ({ positionals: [id = ''], flags }) => ({
+    ...endpointCall(id, flags.tenant, 'block'),
     method: 'POST',
-    what: `block endpoint ${JSON.stringify(id)}`,
-    body: { for: formatDuration(own.forMs), ...(own.reason !== '' && { reason: own.reason }) },
+    operation: `block endpoint ${JSON.stringify(id)}`,
+    body: {
+      for: formatDuration(flags.forMs),
+      ...(flags.reason !== '' && { reason: flags.reason }),
+    },
   }),
 })
 
@@ -121,11 +124,11 @@ const unblock = adminCommand({
   summary: 'Unblock an endpoint',
   description: "The endpoint's agents reconnect within 10 s.",
   examples: ['piko admin unblock orders'],
-  own: section({ tenant }),
-  call: ({ positionals: [id = ''], own }) => ({
-    ...endpointCall(id, own.tenant, 'block'),
+  flags: section({ tenant }),
+  call: ({ positionals: [id = ''], flags }) => ({
+    ...endpointCall(id, flags.tenant, 'block'),
     method: 'DELETE',
-    what: `unblock endpoint ${JSON.stringify(id)}`,
+    operation: `unblock endpoint ${JSON.stringify(id)}`,
   }),
 })
 
@@ -135,18 +138,18 @@ const capture = adminCommand({
   summary: 'Temporarily record all requests to an endpoint',
   description:
     'All nodes record the requests and their headers, excluding credentials, plus the start ' +
-      'of each body if admin.inspector.bodies is set. View them with "piko status capture" ' +
-      'until an hour after the capture ends.',
+    'of each body if admin.inspector.bodies is set. View them with "piko status capture" ' +
+    'until an hour after the capture ends.',
   examples: ['piko admin capture orders --for 5m'],
-  own: section({
+  flags: section({
     forMs: duration({ default: '1m', max: '5m', help: 'How long to record.' }),
     tenant,
   }),
-  call: ({ positionals: [id = ''], own }) => ({
-    ...endpointCall(id, own.tenant, 'capture'),
+  call: ({ positionals: [id = ''], flags }) => ({
+    ...endpointCall(id, flags.tenant, 'capture'),
     method: 'POST',
-    what: `capture endpoint ${JSON.stringify(id)}`,
-    body: { for: formatDuration(own.forMs) },
+    operation: `capture endpoint ${JSON.stringify(id)}`,
+    body: { for: formatDuration(flags.forMs) },
   }),
 })
 
@@ -156,11 +159,11 @@ const stopCapture = adminCommand({
   summary: 'Stop a capture early',
   description: 'The recorded requests are kept for an hour.',
   examples: ['piko admin stop-capture orders'],
-  own: section({ tenant }),
-  call: ({ positionals: [id = ''], own }) => ({
-    ...endpointCall(id, own.tenant, 'capture/stop'),
+  flags: section({ tenant }),
+  call: ({ positionals: [id = ''], flags }) => ({
+    ...endpointCall(id, flags.tenant, 'capture/stop'),
     method: 'POST',
-    what: `stop the capture of endpoint ${JSON.stringify(id)}`,
+    operation: `stop the capture of endpoint ${JSON.stringify(id)}`,
   }),
 })
 
@@ -170,11 +173,11 @@ const deleteCapture = adminCommand({
   summary: 'Delete a capture and its recorded requests',
   description: 'A running capture is stopped first.',
   examples: ['piko admin delete-capture orders'],
-  own: section({ tenant }),
-  call: ({ positionals: [id = ''], own }) => ({
-    ...endpointCall(id, own.tenant, 'capture'),
+  flags: section({ tenant }),
+  call: ({ positionals: [id = ''], flags }) => ({
+    ...endpointCall(id, flags.tenant, 'capture'),
     method: 'DELETE',
-    what: `delete the capture of endpoint ${JSON.stringify(id)}`,
+    operation: `delete the capture of endpoint ${JSON.stringify(id)}`,
   }),
 })
 
@@ -184,31 +187,33 @@ const revoke = adminCommand({
   summary: 'Revoke a token, or all tokens of a subject',
   description:
     'Within 2 s, all nodes reject the tokens on every port and close the tunnels, ' +
-      'connections and streaming responses opened with them; the command prints how many. ' +
-      "--sub also accepts a user's email address or name, and ends their login sessions. " +
-      'Tokens issued to the subject later remain valid.',
+    'connections and streaming responses opened with them; the command prints how many. ' +
+    "--sub also accepts a user's email address or name, and ends their login sessions. " +
+    'Tokens issued to the subject later remain valid.',
   examples: [
     'piko admin revoke --sub device-17',
     'piko admin revoke --jti 5f3a --expires-at 2027-01-31T00:00:00Z',
   ],
-  own: section({
+  flags: section({
     jti: text({ ifEmpty: 'harmless', help: 'Token id (the jti claim).' }),
     sub: text({ ifEmpty: 'harmless', help: 'Token subject (the sub claim).' }),
     tenant: text({ ifEmpty: 'refused', help: "Only revoke this tenant's tokens." }),
     expiresAt: text({
       ifEmpty: 'refused',
-      help: 'When the last affected token expires (RFC 3339). The revocation is deleted at that time.',
+      help:
+        'When the last affected token expires (RFC 3339). The ' +
+        'revocation is deleted at that time.',
     }),
   }),
-  call({ own: { jti, sub, tenant: tenantId, expiresAt } }) {
+  call({ flags: { jti, sub, tenant: tenantId, expiresAt } }) {
     if ((jti === '') === (sub === '')) throw new UsageError('give either --jti or --sub')
     const body = { jti, sub, tenant: tenantId, expires_at: expiresAt }
-    const given = Object.entries(body).filter(([, value]) => value !== '')
+    const nonEmptyEntries = Object.entries(body).filter(([, value]) => value !== '')
     return {
-      what: 'revoke tokens',
+      operation: 'revoke tokens',
       method: 'POST',
       path: 'tokens/revoke',
-      body: Object.fromEntries(given),
+      body: Object.fromEntries(nonEmptyEntries),
     }
   },
 })
@@ -219,11 +224,11 @@ const unrevoke = adminCommand({
   summary: 'Undo a revocation',
   description:
     'The tokens become valid again until they expire. "piko admin revoke" prints the ' +
-      'revocation id.',
+    'revocation id.',
   examples: ['piko admin unrevoke sub:device-17'],
-  own: NO_FLAGS,
+  flags: NO_FLAGS,
   call: ({ positionals: [id = ''] }) => ({
-    what: `undo revocation ${JSON.stringify(id)}`,
+    operation: `undo revocation ${JSON.stringify(id)}`,
     method: 'DELETE',
     path: `tokens/revocations/${encodeURIComponent(id)}`,
   }),
@@ -232,7 +237,7 @@ const unrevoke = adminCommand({
 function nodeCall(method: 'POST' | 'DELETE', action: 'drain' | 'rebalance', id = ''): ApiCall {
   const verb = method === 'DELETE' ? 'undrain' : action
   const path = `nodes/${encodeURIComponent(id)}/${action}`
-  return { what: `${verb} node ${JSON.stringify(id)}`, method, path }
+  return { operation: `${verb} node ${JSON.stringify(id)}`, method, path }
 }
 
 function endpointCall(id: string, tenantId: string, action: string) {

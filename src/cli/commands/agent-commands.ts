@@ -1,4 +1,4 @@
-import { enrolledAgentOf } from '../../agent/enrollment-settings.ts'
+import { createEnrolledAgent } from '../../agent/enrollment-settings.ts'
 import type {
   AgentConfig,
   AgentHttpConfig,
@@ -13,10 +13,10 @@ import {
   agentNetworkConfig,
   agentTcpConfig,
   enrollConfig,
-  httpAgent,
-  networkAgent,
+  fromHttpConfig,
+  fromNetworkConfig,
   NO_LISTENERS,
-  tcpAgent,
+  fromTcpConfig,
 } from '../../agent/settings.ts'
 import {
   isTcpServiceAddress,
@@ -28,13 +28,13 @@ import type { ConfigDiagnostic } from '../../config/diagnostics/diagnostic.ts'
 import { list, section, type Section } from '../../config/schema/section.ts'
 import type { Logger } from '../../log/logger.ts'
 import { loadClientTls } from '../../net/tls/client-tls-files.ts'
-import { inPlace } from '../../net/tls/tls-error.ts'
+import { withSectionPrefix } from '../../net/tls/tls-error.ts'
 import { type Command, defineCommand, type Invocation } from '../command.ts'
-import { workerCount } from '../../workers/worker-count.ts'
+import { resolveWorkerCount } from '../../workers/worker-count.ts'
 import { ExitCode } from '../exit-code.ts'
 import { type Program, runProgram } from '../run-program.ts'
 import { workerProgram } from '../run-worker.ts'
-import { checkArguments, UsageError, usageOf } from '../usage.ts'
+import { checkArguments, UsageError, formatUsage } from '../usage.ts'
 
 const agentStartCommand = defineCommand({
   words: ['agent', 'start'],
@@ -42,13 +42,13 @@ const agentStartCommand = defineCommand({
   summary: 'Register the listeners in a configuration file',
   description:
     'Registers every listener in the file and forwards its requests to its service. The ' +
-      'agent connects out to Piko, so the services need no public port.',
+    'agent connects out to Piko, so the services need no public port.',
   examples: ['piko agent start --config.path agent.yaml'],
   root: agentConfig,
   async run({ config, source, context }) {
     const read = (changed: AgentConfig): AgentConfig => changed
-    const ifRefused = closeNetworks
-    return runProgram({ context, config, source, read, ifRefused, create: createAgent })
+    const onReloadRejected = closeNetworks
+    return runProgram({ context, config, source, read, onReloadRejected, create: createAgent })
   },
 })
 
@@ -83,34 +83,35 @@ const agentHttpCommand = defineCommand({
     'piko agent --endpoints my-endpoint/localhost:4000,other/localhost:4001',
   ],
   root: agentHttpConfig,
-  own: section({
+  flags: section({
     endpoints: list({
       ifEmpty: 'harmless',
       basic: true,
       help: 'Endpoints and their service addresses, such as my-endpoint/localhost:4000.',
     }),
   }),
-  async run({ config, own, positionals, source, context }) {
-    const services = servicesOf(positionals, own.endpoints)
-    const asAgent = (changed: AgentHttpConfig): AgentConfig => httpAgent(changed, services)
-    return runProgram({ context, config, source, read: asAgent, create: createAgent })
+  async run({ config, flags, positionals, source, context }) {
+    const services = parseServices(positionals, flags.endpoints)
+    const toAgentConfig = (changed: AgentHttpConfig): AgentConfig =>
+      fromHttpConfig(changed, services)
+    return runProgram({ context, config, source, read: toAgentConfig, create: createAgent })
   },
 })
 
 /** Parses the services from the positional arguments and `--endpoints`. Throws a UsageError. */
-function servicesOf(positionals: readonly string[], endpoints: readonly string[]): Service[] {
+function parseServices(positionals: readonly string[], endpoints: readonly string[]): Service[] {
   const [endpointId, addr] = positionals
-  const services = endpoints.map((written) => {
-    const [, id = '', service = ''] = /^([^/]*)\/?(.*)$/.exec(written) ?? []
+  const services = endpoints.map((specs) => {
+    const [, id = '', service = ''] = /^([^/]*)\/?(.*)$/.exec(specs) ?? []
     return { endpointId: id, addr: service }
   })
   if (endpointId !== undefined && addr !== undefined) services.unshift({ endpointId, addr })
   if (services.length === 0) {
-    throw new UsageError(`<endpoint> is missing; usage: ${usageOf(agentHttpCommand)}`)
+    throw new UsageError(`<endpoint> is missing; usage: ${formatUsage(agentHttpCommand)}`)
   }
-  const written = services.map(({ endpointId: id, addr: to }) => `${id}/${to}`)
-  const twice = written.find((service, index) => written.indexOf(service) !== index)
-  if (twice !== undefined) throw new UsageError(`${twice} is given twice`)
+  const specs = services.map(({ endpointId: id, addr: to }) => `${id}/${to}`)
+  const duplicate = specs.find((service, index) => specs.indexOf(service) !== index)
+  if (duplicate !== undefined) throw new UsageError(`${duplicate} is given twice`)
   for (const service of services) {
     if (service.endpointId === '') throw new UsageError('an endpoint has no name')
     if (parseServiceAddress(service.addr) !== undefined) continue
@@ -144,10 +145,10 @@ const agentTlsCommand = defineCommand({
   summary: 'Register one endpoint for a TLS passthrough service',
   description:
     'Registers the endpoint and forwards TLS connections to the service at <addr>: ' +
-      `${TCP_SERVICE_ADDRESS_FORMS}. The service terminates TLS, so Piko cannot read the ` +
-      "traffic. Clients connect to the proxy port using the endpoint's host name; nodes need " +
-      '--proxy.tls.passthrough. Use a certificate that covers only this service: with a ' +
-      'wildcard, browsers reuse its HTTP/2 connections for requests to other endpoints.',
+    `${TCP_SERVICE_ADDRESS_FORMS}. The service terminates TLS, so Piko cannot read the ` +
+    "traffic. Clients connect to the proxy port using the endpoint's host name; nodes need " +
+    '--proxy.tls.passthrough. Use a certificate that covers only this service: with a ' +
+    'wildcard, browsers reuse its HTTP/2 connections for requests to other endpoints.',
   examples: [
     'piko agent tls my-shop 8443',
     'piko agent tls my-shop 10.0.0.7:443 --hosts shop.customer.com',
@@ -162,14 +163,14 @@ const agentNetworkCommand = defineCommand({
   summary: 'Register one endpoint for the hosts in a network',
   description:
     'Registers the endpoint and forwards each connection to the target it requests, if ' +
-      '--allow permits it. The server cannot extend that allowlist. Clients choose a target ' +
-      'with piko forward or the SDK.',
+    '--allow permits it. The server cannot extend that allowlist. Clients choose a target ' +
+    'with piko forward or the SDK.',
   examples: ["piko agent network site-a --allow 10.0.0.0/24:5432 --allow '*.corp.example:443'"],
   root: agentNetworkConfig,
   async run({ config, positionals, source, context }) {
-    const asAgent = (changed: AgentNetworkConfig): AgentConfig =>
-      networkAgent(changed, positionals[0] as string)
-    return runProgram({ context, config, source, read: asAgent, create: createAgent })
+    const toAgentConfig = (changed: AgentNetworkConfig): AgentConfig =>
+      fromNetworkConfig(changed, positionals[0] as string)
+    return runProgram({ context, config, source, read: toAgentConfig, create: createAgent })
   },
 })
 
@@ -179,20 +180,20 @@ const enrollCommand = defineCommand({
   summary: 'Enroll this machine and print a token',
   description:
     'For agents other than "piko agent", which enrolls automatically. The first run needs a ' +
-      'join key. Each run prints a new token for the upstream port.',
+    'join key. Each run prints a new token for the upstream port.',
   examples: [
     'piko enroll --state-dir /var/lib/piko --connect.name pump-17 --connect.join-key-file join.key',
     'piko enroll --state-dir /var/lib/piko --connect.name pump-17',
   ],
   root: enrollConfig,
   async run({ config, context }) {
-    const tls = inPlace('connect: tls', () => loadClientTls(config.connect.tls))
-    context.print(`${await enrolledAgentOf(config, { tls: () => tls }).enrollment()}\n`)
+    const tls = withSectionPrefix('connect: tls', () => loadClientTls(config.connect.tls))
+    context.print(`${await createEnrolledAgent(config, { tls: () => tls }).enrollment()}\n`)
     return ExitCode.ok
   },
 })
 
-type TcpInvocation = Omit<Invocation<typeof agentTcpConfig, Section>, 'own'>
+type TcpInvocation = Omit<Invocation<typeof agentTcpConfig, Section>, 'flags'>
 
 async function runTcpAgent(
   { config, positionals, source, context }: TcpInvocation,
@@ -203,9 +204,9 @@ async function runTcpAgent(
   if (config.servesHttp && protocol !== 'tcp') {
     throw new UsageError('--serves-http is for tcp listeners')
   }
-  const asAgent = (changed: AgentTcpConfig): AgentConfig =>
-    tcpAgent(changed, { endpointId, addr }, protocol)
-  return runProgram({ context, config, source, read: asAgent, create: createAgent })
+  const toAgentConfig = (changed: AgentTcpConfig): AgentConfig =>
+    fromTcpConfig(changed, { endpointId, addr }, protocol)
+  return runProgram({ context, config, source, read: toAgentConfig, create: createAgent })
 }
 
 function checkTcpAddress(addr: string): void {
@@ -216,12 +217,12 @@ function checkTcpAddress(addr: string): void {
 /** Validates the arguments as `piko agent <kind>` would. Throws a UsageError. */
 export function checkAgentArguments(kind: string, positionals: readonly string[]): void {
   checkArguments(COMMANDS.find(({ words }) => words[1] === kind) as Command, positionals)
-  if (kind === 'http') servicesOf(positionals, [])
+  if (kind === 'http') parseServices(positionals, [])
   else if (positionals[1] !== undefined) checkTcpAddress(positionals[1])
 }
 
 async function createAgent(config: AgentConfig, logger: Logger): Promise<Program<AgentConfig>> {
-  const count = workerCount(config.workers)
+  const count = resolveWorkerCount(config.workers)
   if (count === 1) return new (await import('../../agent/agent.ts')).Agent(config, logger)
   const { AgentGroup } = await import('../../agent/agent-group.ts')
   return new AgentGroup(config, { count, program: workerProgram('agent', count), logger })

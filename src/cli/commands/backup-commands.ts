@@ -11,7 +11,7 @@ import type {
 } from '../../server/features/backup/backup-operations.ts'
 import { newSealKey, openRecords } from '../../server/records/sealed-records.ts'
 import { describeError } from '../../std/errors.ts'
-import { type OpenedBackup, openedBackup, sealedBackup } from '../backup/sealed-backup.ts'
+import { type OpenedBackup, openBackup, sealBackup } from '../backup/sealed-backup.ts'
 import { type Command, type CommandContext, defineCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { callApi } from '../status/admin-client.ts'
@@ -41,20 +41,20 @@ const exportCommand = defineCommand({
   summary: 'Back up tenants, revocations and other shared records',
   description:
     'Writes all active records to a new file that only you can read, encrypted with a ' +
-      'passphrase. Requires a token with write access, since records contain keys.',
+    'passphrase. Requires a token with write access, since records contain keys.',
   examples: ['piko admin export piko.backup --passphrase-file passphrase.txt'],
   root: apiConfig,
-  own: section({ passphraseFile }),
-  async run({ config, own, positionals: [file = ''], context }) {
-    const passphrase = readPassphrase(own.passphraseFile, context)
+  flags: section({ passphraseFile }),
+  async run({ config, flags, positionals: [file = ''], context }) {
+    const passphrase = readPassphrase(flags.passphraseFile, context)
     if (passphrase.length < PASSPHRASE_CHARACTERS_MIN) {
       throw new UsageError(`the passphrase needs at least ${PASSPHRASE_CHARACTERS_MIN} characters`)
     }
     if (existsSync(file)) throw new UsageError(`${file} already exists and will not be overwritten`)
-    const written = { file, records: 0 }
-    const pages = exportPages(config, (count) => (written.records += count))
-    await writeWhole(file, sealedBackup(pages, passphrase))
-    context.print(renderResult(written, config.output))
+    const summary = { file, records: 0 }
+    const pages = exportPages(config, (count) => (summary.records += count))
+    await writeAtomically(file, sealBackup(pages, passphrase))
+    context.print(renderResult(summary, config.output))
     return ExitCode.ok
   },
 })
@@ -65,20 +65,22 @@ const importCommand = defineCommand({
   summary: 'Restore a backup of the shared records',
   description:
     'Verifies the whole file, then adds its records to the cluster. Records that were ' +
-      'changed since the backup, or deleted in the last 30 days, are skipped. Nothing is ' +
-      'deleted, and it is safe to repeat an import.',
+    'changed since the backup, or deleted in the last 30 days, are skipped. Nothing is ' +
+    'deleted, and it is safe to repeat an import.',
   examples: ['piko admin import piko.backup --passphrase-file passphrase.txt'],
   root: apiConfig,
-  own: section({
+  flags: section({
     passphraseFile,
-    overwrite: flag({ help: 'Also restore records that were changed or deleted since the backup.' }),
+    overwrite: flag({
+      help: 'Also restore records that were changed or deleted since the backup.',
+    }),
   }),
-  async run({ config, own, positionals: [file = ''], context }) {
-    const backup = await readBackup(file, readPassphrase(own.passphraseFile, context))
-    const results = await importRecords(config, backup, own.overwrite)
-    const { unknown_kinds: kinds, ...total } = totalOf(results)
+  async run({ config, flags, positionals: [file = ''], context }) {
+    const backup = await readBackup(file, readPassphrase(flags.passphraseFile, context))
+    const results = await importRecords(config, backup, flags.overwrite)
+    const { unknown_kinds: kinds, ...total } = sumResults(results)
     context.print(renderResult(total, config.output))
-    if (total.restored > 0) context.warn(mayReturnWarning(own.overwrite))
+    if (total.restored > 0) context.warn(formatRestoreWarning(flags.overwrite))
     if (total.changed_since + total.deleted_since > 0) {
       context.warn(
         'piko: warning: records that were changed or deleted since the backup were skipped; ' +
@@ -86,8 +88,10 @@ const importCommand = defineCommand({
       )
     }
     for (const kind of kinds) {
-      context.warn(`piko: warning: the node stored records of kind ${kind}, but does not recognize that ` +
-        'kind\n')
+      context.warn(
+        `piko: warning: the node stored records of kind ${kind}, but does not recognize that ` +
+          'kind\n',
+      )
     }
     for (const warning of writeWarnings(total)) context.warn(warning)
     return ExitCode.ok
@@ -97,7 +101,7 @@ const importCommand = defineCommand({
 /**
  * A backup contains no tombstones, so nodes cannot tell which restored records had been deleted.
  */
-function mayReturnWarning(overwrites: boolean): string {
+function formatRestoreWarning(overwrites: boolean): string {
   return (
     'piko: warning: devices, join keys, tenants, rules and shares that were removed or revoked ' +
     `after the backup ${overwrites ? 'are back' : 'may be back'}; check them, and repeat ` +
@@ -115,9 +119,9 @@ function readPassphrase(file: string, { env }: CommandContext): string {
 
 async function* exportPages(
   config: ApiConfig,
-  counted: (count: number) => void,
+  onRecords: (count: number) => void,
 ): AsyncGenerator<object[]> {
-  const call = { what: 'export the records', method: 'POST', path: 'records/export' } as const
+  const call = { operation: 'export the records', method: 'POST', path: 'records/export' } as const
   const read = async (body: Record<string, unknown>) =>
     (await callApi(config, { ...call, body })) as ExportedDocument
   const key = newSealKey()
@@ -128,7 +132,7 @@ async function* exportPages(
     if (page.withheld !== undefined) page = await read({ cursor, seal_key: key })
     const unsealed = page.sealed === undefined ? [] : openRecords(page.sealed, key)
     const records = unsealed.concat(page.records)
-    counted(records.length)
+    onRecords(records.length)
     yield records
     cursor = page.next
   } while (cursor !== undefined)
@@ -138,7 +142,7 @@ async function* exportPages(
  * Writes to a temporary file and then renames it, so that a partial file is never mistaken for a
  * backup.
  */
-async function writeWhole(file: string, content: AsyncIterable<Buffer>): Promise<void> {
+async function writeAtomically(file: string, content: AsyncIterable<Buffer>): Promise<void> {
   const partial = `${file}.${randomBytes(4).toString('hex')}.partial`
   const handle = await open(partial, 'wx', 0o600)
   try {
@@ -157,7 +161,7 @@ async function writeWhole(file: string, content: AsyncIterable<Buffer>): Promise
 
 async function readBackup(file: string, passphrase: string): Promise<OpenedBackup> {
   try {
-    return await openedBackup(readFileSync(file), passphrase)
+    return await openBackup(readFileSync(file), passphrase)
   } catch (error) {
     // oxlint-disable-next-line preserve-caught-error -- the text contains that of the cause
     throw new Error(`failed to import ${file}: ${describeError(error)}; nothing was changed`)
@@ -167,10 +171,10 @@ async function readBackup(file: string, passphrase: string): Promise<OpenedBacku
 async function importRecords(config: ApiConfig, backup: OpenedBackup, overwrite: boolean) {
   const results: ImportedDocument[] = []
   let count = 0
-  for (const batch of batchesOf(backup.records)) {
-    const what = `import the records (${count} of ${backup.count} are done)`
+  for (const batch of splitIntoBatches(backup.records)) {
+    const operation = `import the records (${count} of ${backup.count} are done)`
     const body = { records: batch, overwrite }
-    const call = { what, method: 'POST', path: 'records/import', body } as const
+    const call = { operation, method: 'POST', path: 'records/import', body } as const
     results.push((await callApi(config, call)) as ImportedDocument)
     count += batch.length
   }
@@ -181,26 +185,26 @@ async function importRecords(config: ApiConfig, backup: OpenedBackup, overwrite:
  * Splits the records into batches. Always yields at least one, so that an empty backup also gets a
  * response from the node.
  */
-function* batchesOf(records: Iterable<object>): Generator<object[]> {
+function* splitIntoBatches(records: Iterable<object>): Generator<object[]> {
   let batch: object[] = []
   let byteLength = 0
   for (const record of records) {
-    const more = Buffer.byteLength(JSON.stringify(record)) + 1
-    if (batch.length === BATCH_RECORDS_MAX || byteLength + more > BATCH_BYTES_MAX) {
+    const recordBytes = Buffer.byteLength(JSON.stringify(record)) + 1
+    if (batch.length === BATCH_RECORDS_MAX || byteLength + recordBytes > BATCH_BYTES_MAX) {
       yield batch
       batch = []
       byteLength = 0
     }
     batch.push(record)
-    byteLength += more
+    byteLength += recordBytes
   }
   yield batch
 }
 
-function totalOf(results: readonly ImportedDocument[]): ImportedDocument {
+function sumResults(results: readonly ImportedDocument[]): ImportedDocument {
   const sum = (count: (result: ImportedDocument) => number) =>
     results.reduce((total, result) => total + count(result), 0)
-  const nodes = results.flatMap(({ missing_nodes: some = [] }) => some)
+  const nodes = results.flatMap(({ missing_nodes: missingNodes = [] }) => missingNodes)
   const missing = [...new Map(nodes.map((node) => [node.id, node])).values()]
   return {
     restored: sum((result) => result.restored),

@@ -11,12 +11,12 @@ const renew = adminCommand({
   summary: 'Renew an automatic certificate now, with a new key',
   description:
     'Skips any failure backoff, and warns about CA rate limits that the order may hit. "piko ' +
-      'status certificates" shows the names and the progress of the order.',
+    'status certificates" shows the names and the progress of the order.',
   examples: [
     'piko admin certificate renew piko.example.com',
     "piko admin certificate renew '*.piko.example.com'",
   ],
-  own: NO_FLAGS,
+  flags: NO_FLAGS,
   call: ({ positionals: [name = ''] }) => certificateCall('renew', name),
 })
 
@@ -26,14 +26,14 @@ const revoke = adminCommand({
   summary: 'Revoke and replace an automatic certificate',
   description:
     'The CA revokes the certificate permanently. It stays in use until its replacement, ' +
-      'which has a new key, is issued.',
+    'which has a new key, is issued.',
   examples: ['piko admin certificate revoke piko.example.com --reason key_compromise'],
-  own: section({
+  flags: section({
     reason: choice(['unspecified', 'key_compromise', 'superseded', 'cessation_of_operation'], {
       help: 'Revocation reason, which the CA publishes.',
     }),
   }),
-  call: ({ positionals: [name = ''], own: { reason } }) => ({
+  call: ({ positionals: [name = ''], flags: { reason } }) => ({
     ...certificateCall('revoke', name),
     body: { reason },
   }),
@@ -45,17 +45,17 @@ const newAccount = adminCommand({
   summary: 'Register a new account with the certificate authority',
   description:
     'Use this if the account key has leaked. Existing certificates stay in use, and failing ' +
-      'names are retried immediately. CAA records with accounturi must be updated to the new ' +
-      'URL.',
+    'names are retried immediately. CAA records with accounturi must be updated to the new ' +
+    'URL.',
   examples: ['piko admin certificate new-account'],
-  own: NO_FLAGS,
-  call: () => ({ what: 'register a new account', method: 'POST', path: 'acme/account' }),
+  flags: NO_FLAGS,
+  call: () => ({ operation: 'register a new account', method: 'POST', path: 'acme/account' }),
 })
 
 function certificateCall(verb: 'renew' | 'revoke', name: string): ApiCall {
   if (!/\w/.test(name)) throw new UsageError(`${JSON.stringify(name)} is not a host name`)
-  const what = `${verb} the certificate of ${JSON.stringify(name)}`
-  return { what, method: 'POST', path: `certificates/${encodeURIComponent(name)}/${verb}` }
+  const operation = `${verb} the certificate of ${JSON.stringify(name)}`
+  return { operation, method: 'POST', path: `certificates/${encodeURIComponent(name)}/${verb}` }
 }
 
 export const COMMANDS: readonly Command[] = [renew, revoke, newAccount]

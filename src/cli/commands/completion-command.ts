@@ -1,15 +1,15 @@
 import { nearest } from '../../config/diagnostics/nearest.ts'
-import { leavesOf } from '../../config/schema/section.ts'
+import { walkLeaves } from '../../config/schema/section.ts'
 import { definePlainCommand, NO_FLAGS } from '../command.ts'
 import type { Command } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
-import { beginsWith, spellingsOf } from '../find-command.ts'
+import { beginsWith, getCommandPaths } from '../find-command.ts'
 import { UsageError } from '../usage.ts'
 
 /**
  * Builds the `piko completion` command. `allCommands` is injected because it includes this command.
  */
-export function completing(allCommands: () => Promise<readonly Command[]>) {
+export function createCompletionModule(allCommands: () => Promise<readonly Command[]>) {
   const command = definePlainCommand({
     words: ['completion'],
     arguments: `<${SHELLS.join('|')}>`,
@@ -20,10 +20,10 @@ export function completing(allCommands: () => Promise<readonly Command[]>) {
       'eval "$(piko completion zsh)"                                   # in ~/.zshrc',
       'piko completion fish > ~/.config/fish/completions/piko.fish',
     ],
-    own: NO_FLAGS,
+    flags: NO_FLAGS,
     async run({ positionals, context }) {
       const word = positionals[0] as string
-      const shell = SHELLS.find((known) => known === word)
+      const shell = SHELLS.find((candidate) => candidate === word)
       if (shell === undefined) {
         const suggestion = nearest(word, SHELLS)
         const hint = suggestion === undefined ? '' : `; did you mean ${suggestion}?`
@@ -37,7 +37,7 @@ export function completing(allCommands: () => Promise<readonly Command[]>) {
 }
 
 /** The completion data for a flag. */
-interface CompletedFlag {
+interface FlagCompletion {
   /** For example, `--log.level`. */
   readonly name: string
   readonly help: string
@@ -47,11 +47,11 @@ interface CompletedFlag {
 }
 
 /** The subcommands and flags that can follow a command prefix. */
-interface CompletedWords {
+interface PrefixCompletion {
   /** The prefix without `piko`, with a space before each word: ` agent http`. */
-  readonly called: string
+  readonly commandPrefix: string
   readonly next: readonly { readonly word: string; readonly summary: string }[]
-  readonly flags: readonly CompletedFlag[]
+  readonly flags: readonly FlagCompletion[]
 }
 
 export const SHELLS = ['bash', 'zsh', 'fish'] as const
@@ -61,47 +61,47 @@ type Shell = (typeof SHELLS)[number]
  * Generates the completion script for `piko` and `pico`, covering all commands, flags and choices.
  */
 export function completionScript(shell: Shell, commands: readonly Command[]): string {
-  const all = wordsOf(commands)
-  if (shell === 'fish') return fishScript(all)
-  return shell === 'bash' ? bashScript(all) : zshScript(all)
+  const completions = buildCompletions(commands)
+  if (shell === 'fish') return fishScript(completions)
+  return shell === 'bash' ? bashScript(completions) : zshScript(completions)
 }
 
 /** Builds the completions for every prefix of every command, including `piko` alone. */
-function wordsOf(commands: readonly Command[]): CompletedWords[] {
-  const spelled = commands.flatMap((command) =>
-    spellingsOf(command)
+function buildCompletions(commands: readonly Command[]): PrefixCompletion[] {
+  const commandPaths = commands.flatMap((command) =>
+    getCommandPaths(command)
       // `piko agent` is both an alias and a group. Complete it as a group.
       .filter((words) => words.length > 1 || words === command.words)
       .map((words) => ({ command, words })),
   )
   const prefixes = new Map<string, readonly string[]>()
-  for (const { words } of spelled) {
+  for (const { words } of commandPaths) {
     for (let length = 0; length <= words.length; length += 1) {
       const prefix = words.slice(0, length)
       prefixes.set(prefix.map((word) => ` ${word}`).join(''), prefix)
     }
   }
-  return [...prefixes].map(([called, prefix]) => {
-    const below = spelled.filter(({ words }) => beginsWith(words, prefix))
-    const command = below.find(({ words }) => words.length === prefix.length)?.command
+  return [...prefixes].map(([commandPrefix, prefix]) => {
+    const descendants = commandPaths.filter(({ words }) => beginsWith(words, prefix))
+    const command = descendants.find(({ words }) => words.length === prefix.length)?.command
     const next = new Map<string, string>()
     for (const {
       words,
       command: { summary },
-    } of below) {
+    } of descendants) {
       const word = words[prefix.length]
       const isLast = words.length === prefix.length + 1
       if (word !== undefined && (isLast || !next.has(word))) next.set(word, isLast ? summary : '')
     }
     return {
-      called,
+      commandPrefix,
       next: Array.from(next, ([word, summary]) => ({ word, summary })),
-      flags: command === undefined ? [HELP] : [...flagsOf(command), HELP, HELP_ALL],
+      flags: command === undefined ? [HELP] : [...getFlagCompletions(command), HELP, HELP_ALL],
     }
   })
 }
 
-const HELP: CompletedFlag = {
+const HELP: FlagCompletion = {
   name: '--help',
   help: 'Show help for the command.',
   takesValue: false,
@@ -109,11 +109,11 @@ const HELP: CompletedFlag = {
   isPath: false,
 }
 
-const HELP_ALL: CompletedFlag = { ...HELP, name: '--help-all', help: 'Show help for all flags.' }
+const HELP_ALL: FlagCompletion = { ...HELP, name: '--help-all', help: 'Show help for all flags.' }
 
-function flagsOf(command: Command): CompletedFlag[] {
+function getFlagCompletions(command: Command): FlagCompletion[] {
   return command.sections.flatMap((section) =>
-    [...leavesOf(section)].flatMap(({ flag, setting }) => {
+    [...walkLeaves(section)].flatMap(({ flag, setting }) => {
       if (flag === undefined || setting.options.deprecated !== undefined) return []
       if (setting.node === 'items') return []
       const { type, choices = [], file = false } = setting.node === 'list' ? setting.of : setting
@@ -137,39 +137,42 @@ function firstSentence(help: string): string {
 }
 
 /** Single-quotes the text, using syntax common to all three shells. */
-function quoted(text: string): string {
+function shellQuote(text: string): string {
   return `'${text.replaceAll("'", String.raw`'\''`)}'`
 }
 
 /** Builds the bash or zsh `case` branches that complete flag values. */
 function valueCases(
-  all: readonly CompletedWords[],
+  completions: readonly PrefixCompletion[],
   choose: (words: string) => string,
   files: string,
 ) {
-  return all.flatMap(({ called, flags }) =>
+  return completions.flatMap(({ commandPrefix, flags }) =>
     flags.flatMap(({ name, choices, isPath }) => {
-      const pattern = quoted(`${called} ${name}`)
+      const pattern = shellQuote(`${commandPrefix} ${name}`)
       if (choices.length > 0) return [`    ${pattern}) ${choose(choices.join(' '))}; return ;;`]
       return isPath ? [`    ${pattern}) ${files}; return ;;`] : []
     }),
   )
 }
 
-function calledPattern(all: readonly CompletedWords[]): string {
-  return all
-    .filter(({ called }) => called !== '')
-    .map(({ called }) => quoted(called))
+function prefixPattern(completions: readonly PrefixCompletion[]): string {
+  return completions
+    .filter(({ commandPrefix }) => commandPrefix !== '')
+    .map(({ commandPrefix }) => shellQuote(commandPrefix))
     .join('|')
 }
 
-function bashScript(all: readonly CompletedWords[]): string {
-  const choose = (words: string) => `COMPREPLY=($(compgen -W ${quoted(words)} -- "$cur"))`
+function bashScript(completions: readonly PrefixCompletion[]): string {
+  const choose = (words: string) => `COMPREPLY=($(compgen -W ${shellQuote(words)} -- "$cur"))`
   const files = 'COMPREPLY=($(compgen -f -- "$cur"))'
-  const cases = all.map(({ called, next, flags }) => {
+  const cases = completions.map(({ commandPrefix, next, flags }) => {
     const words = next.map(({ word }) => word).join(' ')
     const names = flags.map(({ name }) => name).join(' ')
-    return `    ${quoted(called)}) words=${quoted(words)} flags=${quoted(names)} ;;`
+    return (
+      `    ${shellQuote(commandPrefix)}) words=${shellQuote(words)} ` +
+      `flags=${shellQuote(names)} ;;`
+    )
   })
   return `# bash completion for piko; add this to your profile: eval "$(piko completion bash)"
 _piko() {
@@ -180,13 +183,13 @@ _piko() {
   fi
   for word in "\${COMP_WORDS[@]:1:COMP_CWORD-1}"; do
     case "$called $word" in
-      ${calledPattern(all)}) called="$called $word" ;;
+      ${prefixPattern(completions)}) called="$called $word" ;;
       *) break ;;
     esac
   done
   COMPREPLY=()
   case "$called $prev" in
-${valueCases(all, choose, files).join('\n')}
+${valueCases(completions, choose, files).join('\n')}
   esac
   case "$called" in
 ${cases.join('\n')}
@@ -198,13 +201,13 @@ complete -o default -F _piko piko pico
 `
 }
 
-function zshScript(all: readonly CompletedWords[]): string {
-  const described = (name: string, help: string) =>
-    quoted(`${name.replaceAll(':', String.raw`\:`)}:${help}`)
-  const cases = all.map(({ called, next, flags }) => {
-    const words = next.map(({ word, summary }) => described(word, summary)).join(' ')
-    const names = flags.map(({ name, help }) => described(name, help)).join(' ')
-    return `    ${quoted(called)}) words_of=(${words}); flags_of=(${names}) ;;`
+function zshScript(completions: readonly PrefixCompletion[]): string {
+  const withDescription = (name: string, help: string) =>
+    shellQuote(`${name.replaceAll(':', String.raw`\:`)}:${help}`)
+  const cases = completions.map(({ commandPrefix, next, flags }) => {
+    const words = next.map(({ word, summary }) => withDescription(word, summary)).join(' ')
+    const names = flags.map(({ name, help }) => withDescription(name, help)).join(' ')
+    return `    ${shellQuote(commandPrefix)}) words_of=(${words}); flags_of=(${names}) ;;`
   })
   return `#compdef piko pico
 # zsh completion for piko; add this to your profile: eval "$(piko completion zsh)"
@@ -213,12 +216,12 @@ _piko() {
   local -a words_of flags_of
   for word in "\${(@)words[2,CURRENT-1]}"; do
     case "$called $word" in
-      ${calledPattern(all)}) called="$called $word" ;;
+      ${prefixPattern(completions)}) called="$called $word" ;;
       *) break ;;
     esac
   done
   case "$called $prev" in
-${valueCases(all, (words) => `compadd -- ${words}`, '_files').join('\n')}
+${valueCases(completions, (words) => `compadd -- ${words}`, '_files').join('\n')}
   esac
   case "$called" in
 ${cases.join('\n')}
@@ -231,29 +234,33 @@ compdef _piko piko pico
 `
 }
 
-function fishScript(all: readonly CompletedWords[]): string {
-  const lines = all.flatMap(({ called, next, flags }) => {
-    const condition = `-n ${quoted(`__piko_called ${quoted(called.trim()).replaceAll("'", '"')}`)}`
+function fishScript(completions: readonly PrefixCompletion[]): string {
+  const lines = completions.flatMap(({ commandPrefix, next, flags }) => {
+    const quotedPrefix = shellQuote(commandPrefix.trim()).replaceAll("'", '"')
+    const condition = `-n ${shellQuote(`__piko_called ${quotedPrefix}`)}`
     return [
       ...next.map(
-        ({ word, summary }) => `complete -c piko -f ${condition} -a ${word} -d ${quoted(summary)}`,
+        ({ word, summary }) =>
+          `complete -c piko -f ${condition} -a ${word} -d ${shellQuote(summary)}`,
       ),
       ...flags.map(({ name, help, takesValue, choices, isPath }) => {
         const value =
-          choices.length > 0 ? ` -x -a ${quoted(choices.join(' '))}` : isPath ? ' -r -F' : ' -x'
+          choices.length > 0 ? ` -x -a ${shellQuote(choices.join(' '))}` : isPath ? ' -r -F' : ' -x'
         const option = `-l ${name.slice(2)}${takesValue ? value : ''}`
-        return `complete -c piko ${condition} ${option} -d ${quoted(help)}`
+        return `complete -c piko ${condition} ${option} -d ${shellQuote(help)}`
       }),
     ]
   })
-  const known = all
-    .flatMap(({ called }) => (called === '' ? [] : [quoted(called.trim())]))
+  const knownPrefixes = completions
+    .flatMap(({ commandPrefix }) =>
+      commandPrefix === '' ? [] : [shellQuote(commandPrefix.trim())],
+    )
     .join(' ')
   return `# fish completion for piko: piko completion fish > ~/.config/fish/completions/piko.fish
 function __piko_called
   set -l called
   for word in (commandline -opc)[2..-1]
-    if contains -- (string join -- ' ' $called $word) ${known}
+    if contains -- (string join -- ' ' $called $word) ${knownPrefixes}
       set -a called $word
     else
       break

@@ -2,11 +2,11 @@ import { formatDiagnostic } from '../../config/diagnostics/format-diagnostics.ts
 import { jsonSchema } from '../../config/describe/json-schema.ts'
 import { configFlags, loadConfig } from '../../config/read/load-config.ts'
 import { resolvedYaml } from '../../config/describe/resolved-yaml.ts'
-import { childrenOf, section, type Section } from '../../config/schema/section.ts'
+import { getChildren, section, type Section } from '../../config/schema/section.ts'
 import { flag } from '../../config/schema/number-fields.ts'
 import { text } from '../../config/schema/text-fields.ts'
 import { type FileText, readText } from '../../config/schema/read-text.ts'
-import { parseYaml, withLineFeeds } from '../../config/read/parse-yaml.ts'
+import { parseYaml, normalizeLineEndings } from '../../config/read/parse-yaml.ts'
 import { nearest } from '../../config/diagnostics/nearest.ts'
 import { agentConfig } from '../../agent/settings.ts'
 import { forwardConfig } from '../../forward/settings.ts'
@@ -14,7 +14,7 @@ import { serverConfig } from '../../server/settings.ts'
 import { definePlainCommand } from '../command.ts'
 import type { Command } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
-import { UsageError, usageOf } from '../usage.ts'
+import { UsageError, formatUsage } from '../usage.ts'
 
 /** The configuration schema of each program, keyed by its name on the command line. */
 const CONFIG_KINDS: Readonly<Record<string, Section>> = {
@@ -23,40 +23,45 @@ const CONFIG_KINDS: Readonly<Record<string, Section>> = {
   forward: forwardConfig,
 }
 
-const KIND_WORDS = Object.keys(CONFIG_KINDS)
+const PROGRAM_NAMES = Object.keys(CONFIG_KINDS)
 
 const { expandEnv } = configFlags.fields.config.fields
-const path = text({ ifEmpty: 'harmless', help: 'File to check, as an alternative to the argument.' })
+const path = text({
+  ifEmpty: 'harmless',
+  help: 'File to check, as an alternative to the argument.',
+})
 
 const configCheckCommand = definePlainCommand({
   words: ['config', 'check'],
-  arguments: `[${KIND_WORDS.join('|')}] [<file>]`,
+  arguments: `[${PROGRAM_NAMES.join('|')}] [<file>]`,
   summary: 'Check a configuration file',
   description:
     'Prints the resolved configuration, with defaults filled in and secrets masked, or else ' +
-      'every error in the file and in the keys and certificates it references. If the program ' +
-      "is not given, it is inferred from the file's top-level keys.",
+    'every error in the file and in the keys and certificates it references. If the program ' +
+    "is not given, it is inferred from the file's top-level keys.",
   examples: [
     'piko config check server.yaml',
     'piko config check server --config.path server.yaml',
     'piko config check agent agent.yaml --config.expand-env',
     'piko config check /dev/stdin --skip-files < server.yaml',
   ],
-  own: section({
+  flags: section({
     config: section({ path, expandEnv }),
-    skipFiles: flag({ help: 'Do not open files referenced by settings, e.g. when checking on another machine.' }),
+    skipFiles: flag({
+      help: 'Do not open files referenced by settings, e.g. when checking on another machine.',
+    }),
   }),
-  async run({ positionals, own, context }) {
-    const { file, named } = checkedFile(positionals, own.config.path)
+  async run({ positionals, flags, context }) {
+    const { file, named } = parseCheckArguments(positionals, flags.config.path)
     const content = readText(file)
     const kind = named ?? guessKind(file, content)
-    const root = sectionOfKind(kind)
+    const root = getProgramSchema(kind)
     const config = loadConfig(root, {
       file,
       content,
-      files: own.skipFiles ? 'skip' : 'check',
+      files: flags.skipFiles ? 'skip' : 'check',
       env: context.env,
-      expandEnv: own.config.expandEnv,
+      expandEnv: flags.config.expandEnv,
       onWarning: (warning) => context.warn(`${formatDiagnostic(warning)}\n`),
     })
     context.print(`# piko ${kind === 'server' ? kind : `${kind} start`}\n`)
@@ -66,29 +71,30 @@ const configCheckCommand = definePlainCommand({
 })
 
 /** Returns the file to check and the program name, if given. Throws a UsageError. */
-function checkedFile(
+function parseCheckArguments(
   positionals: readonly string[],
-  flagged: string,
+  pathFlag: string,
 ): { file: string; named: string | undefined } {
-  const given = flagged === '' ? positionals : [...positionals, flagged]
-  const file = given.at(-1)
+  const args = pathFlag === '' ? positionals : [...positionals, pathFlag]
+  const file = args.at(-1)
   if (file === undefined)
-    throw new UsageError(`<file> is missing; usage: ${usageOf(configCheckCommand)}`)
-  if (given.length > 2)
+    throw new UsageError(`<file> is missing; usage: ${formatUsage(configCheckCommand)}`)
+  if (args.length > 2)
     throw new UsageError('give the file as an argument or by --config.path, not both')
-  return { file, named: given.length > 1 ? given[0] : undefined }
+  return { file, named: args.length > 1 ? args[0] : undefined }
 }
 
 const configSchemaCommand = definePlainCommand({
   words: ['config', 'schema'],
-  arguments: `<${KIND_WORDS.join('|')}>`,
+  arguments: `<${PROGRAM_NAMES.join('|')}>`,
   summary: 'Print the JSON Schema of a configuration file',
-  description: 'Prints the schema, which editors can use to validate a configuration file as you type.',
+  description:
+    'Prints the schema, which editors can use to validate a configuration file as you type.',
   examples: ['piko config schema server > server.schema.json'],
-  own: section({}),
+  flags: section({}),
   async run({ positionals, context }) {
     const kind = positionals[0] as string
-    const schema = jsonSchema(sectionOfKind(kind), `piko ${kind}`)
+    const schema = jsonSchema(getProgramSchema(kind), `piko ${kind}`)
     context.print(`${JSON.stringify(schema, undefined, 2)}\n`)
     return ExitCode.ok
   },
@@ -97,12 +103,12 @@ const configSchemaCommand = definePlainCommand({
 export const COMMANDS: readonly Command[] = [configCheckCommand, configSchemaCommand]
 
 /** Returns the schema of the named program. Throws a UsageError for an unknown name. */
-function sectionOfKind(word: string): Section {
-  const known = Object.hasOwn(CONFIG_KINDS, word) ? CONFIG_KINDS[word] : undefined
-  if (known !== undefined) return known
-  const suggestion = nearest(word, KIND_WORDS)
+function getProgramSchema(word: string): Section {
+  const schema = Object.hasOwn(CONFIG_KINDS, word) ? CONFIG_KINDS[word] : undefined
+  if (schema !== undefined) return schema
+  const suggestion = nearest(word, PROGRAM_NAMES)
   const hint = suggestion === undefined ? '' : `; did you mean ${suggestion}?`
-  throw new UsageError(`${JSON.stringify(word)} is not one of ${KIND_WORDS.join(', ')}${hint}`)
+  throw new UsageError(`${JSON.stringify(word)} is not one of ${PROGRAM_NAMES.join(', ')}${hint}`)
 }
 
 /**
@@ -111,10 +117,10 @@ function sectionOfKind(word: string): Section {
  * real error.
  */
 function guessKind(file: string, content: FileText): string {
-  const root = 'text' in content ? parseYaml(withLineFeeds(content.text)).root : undefined
+  const root = 'text' in content ? parseYaml(normalizeLineEndings(content.text)).root : undefined
   const keys = root?.kind === 'map' ? root.entries.map(({ name }) => name) : []
   const scores = Object.entries(CONFIG_KINDS).map(([word, settings]) => {
-    const names = new Set(childrenOf(settings).map(({ name }) => name))
+    const names = new Set(getChildren(settings).map(({ name }) => name))
     return { word, score: keys.filter((key) => names.has(key)).length }
   })
   const best = Math.max(...scores.map(({ score }) => score))

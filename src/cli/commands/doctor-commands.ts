@@ -1,4 +1,4 @@
-import { enrollmentMistakes } from '../../agent/enrollment-settings.ts'
+import { validateEnrollment } from '../../agent/enrollment-settings.ts'
 import {
   agentConfig,
   agentHttpConfig,
@@ -11,13 +11,19 @@ import type { Field } from '../../config/schema/field.ts'
 import { type ConfigOf, section } from '../../config/schema/section.ts'
 import { choice, text } from '../../config/schema/text-fields.ts'
 import { loadClientTls } from '../../net/tls/client-tls-files.ts'
-import { inPlace } from '../../net/tls/tls-error.ts'
+import { withSectionPrefix } from '../../net/tls/tls-error.ts'
 import { type Command, defineCommand, type CommandContext } from '../command.ts'
-import { checkJson, checkReport, CheckList, hasErrors, type Check } from '../doctor/check.ts'
-import { askCluster } from '../doctor/cluster-answers.ts'
+import {
+  formatCheckJson,
+  formatCheckReport,
+  CheckList,
+  hasErrors,
+  type Check,
+} from '../doctor/check.ts'
+import { queryCluster } from '../doctor/cluster-answers.ts'
 import { clusterChecks } from '../doctor/cluster-checks.ts'
 import { nameChecks } from '../doctor/name-checks.ts'
-import { checkPiko, connectTo } from '../doctor/piko-checks.ts'
+import { checkPiko, checkTcpConnect } from '../doctor/piko-checks.ts'
 import { checkTarget, type Network } from '../doctor/target-check.ts'
 import { ExitCode } from '../exit-code.ts'
 import { statusConfig } from '../status/settings.ts'
@@ -35,8 +41,8 @@ export const doctorConfig = section(
     ...agentTcpConfig.fields,
     ...agentHttpConfig.fields,
     ...agentConfig.fields,
-    timeoutMs: notInShortHelp(agentHttpConfig.fields.timeoutMs),
-    hostHeader: notInShortHelp(agentHttpConfig.fields.hostHeader),
+    timeoutMs: hideFromShortHelp(agentHttpConfig.fields.timeoutMs),
+    hostHeader: hideFromShortHelp(agentHttpConfig.fields.hostHeader),
     target: text({
       ifEmpty: 'deliberate',
       basic: true,
@@ -46,10 +52,10 @@ export const doctorConfig = section(
     }),
     output,
   },
-  { check: enrollmentMistakes },
+  { check: validateEnrollment },
 )
 
-function notInShortHelp<Value>(field: Field<Value>): Field<Value> {
+function hideFromShortHelp<Value>(field: Field<Value>): Field<Value> {
   return { ...field, options: { ...field.options, basic: false } }
 }
 
@@ -68,9 +74,9 @@ const doctorCommand = defineCommand({
   summary: 'Diagnose why an agent cannot connect or reach its service',
   description:
     'Checks each step between an agent, Piko and the service: proxy, DNS, TCP, TLS, clock, ' +
-      'port, enrollment, token, tunnel, and service or target. Each failure includes a ' +
-      "suggested fix. Pass the agent's flags or file. Exits with 0 if all checks pass, " +
-      'otherwise 1.',
+    'port, enrollment, token, tunnel, and service or target. Each failure includes a ' +
+    "suggested fix. Pass the agent's flags or file. Exits with 0 if all checks pass, " +
+    'otherwise 1.',
   examples: [
     'piko doctor my-endpoint 3000 --connect.url https://piko.example.com:8001',
     'piko doctor site-a --allow 10.0.0.0/24:5432 --target 10.0.0.7:5432',
@@ -78,9 +84,9 @@ const doctorCommand = defineCommand({
   ],
   root: doctorConfig,
   async run({ config, positionals, context }) {
-    const { services, networks } = listenersOf(config, positionals)
-    const others = config.listeners.map(({ endpointId }) => endpointId)
-    const endpointIds = [...new Set([...positionals.slice(0, 1), ...others])]
+    const { services, networks } = collectListeners(config, positionals)
+    const configuredIds = config.listeners.map(({ endpointId }) => endpointId)
+    const endpointIds = [...new Set([...positionals.slice(0, 1), ...configuredIds])]
     const [first] = endpointIds
     if (first === undefined) {
       throw new UsageError('no endpoint; use piko doctor <endpoint> <addr>, or --config.path')
@@ -96,13 +102,13 @@ const doctorCommand = defineCommand({
       endpointId: first,
       token: settings.token.reveal(),
       tenantId,
-      tls: inPlace('connect: tls', () => loadClientTls(settings.tls)),
+      tls: withSectionPrefix('connect: tls', () => loadClientTls(settings.tls)),
       proxyUrl: settings.proxyUrl === '' ? undefined : new URL(settings.proxyUrl),
       timeoutMs,
     }
-    const enrolling = { stateDir, name, hasJoinKey: settings.joinKey.isSet, endpointIds }
+    const enrollment = { stateDir, name, hasJoinKey: settings.joinKey.isSet, endpointIds }
     const list = new CheckList()
-    await checkPiko(list, piko, stateDir === '' ? undefined : enrolling)
+    await checkPiko(list, piko, stateDir === '' ? undefined : enrollment)
     const checks = [...list.checks, ...(await checkServices(services, timeoutMs))]
     if (target !== undefined) checks.push(await checkTarget(target, networks, timeoutMs))
     return report(checks, config.output, context)
@@ -115,20 +121,20 @@ const serverDoctorCommand = defineCommand({
   summary: "Check a cluster's health and security",
   description:
     'Queries all nodes through one of them and checks: reported problems (such as an ' +
-      'unwritable store), connectivity between nodes, versions, clock skew, the cluster ' +
-      'secret, ports without keys, unprotected agent networks, tokens sent without TLS, short ' +
-      'HMAC keys, expiring certificates, persistent storage, DNS records for the public URLs ' +
-      'and acme.dns, and automatic certificates. Each finding includes a suggested fix. Exits ' +
-      'with 1 on errors, and 0 if there are only warnings.',
+    'unwritable store), connectivity between nodes, versions, clock skew, the cluster ' +
+    'secret, ports without keys, unprotected agent networks, tokens sent without TLS, short ' +
+    'HMAC keys, expiring certificates, persistent storage, DNS records for the public URLs ' +
+    'and acme.dns, and automatic certificates. Each finding includes a suggested fix. Exits ' +
+    'with 1 on errors, and 0 if there are only warnings.',
   examples: [
     'piko server doctor',
     'piko server doctor --server.url http://10.0.0.1:8002 --output json',
   ],
   root: serverDoctorConfig,
   async run({ config, context }) {
-    const { checks, answers } = await askCluster(config)
-    const ofNames = answers.length === 0 ? [] : await nameChecks(config)
-    return report([...checks, ...clusterChecks(answers), ...ofNames], config.output, context)
+    const { checks, answers } = await queryCluster(config)
+    const dnsChecks = answers.length === 0 ? [] : await nameChecks(config)
+    return report([...checks, ...clusterChecks(answers), ...dnsChecks], config.output, context)
   },
 })
 
@@ -136,7 +142,7 @@ const serverDoctorCommand = defineCommand({
  * Collects the services and networks from the command line and the configuration file. A network
  * listener has no service address.
  */
-function listenersOf(
+function collectListeners(
   { listeners, allow }: ConfigOf<typeof doctorConfig>,
   [endpointId, addr]: readonly string[],
 ) {
@@ -151,7 +157,9 @@ function listenersOf(
 
 /** Prints the results and returns the exit code. */
 function report(checks: readonly Check[], format: string, context: CommandContext): number {
-  context.print(format === 'json' ? checkJson(checks) : checkReport(checks, context.columns))
+  context.print(
+    format === 'json' ? formatCheckJson(checks) : formatCheckReport(checks, context.columns),
+  )
   return hasErrors(checks) ? ExitCode.failure : ExitCode.ok
 }
 
@@ -164,7 +172,7 @@ async function checkServices(services: readonly Listener[], timeoutMs: number): 
         throw new UsageError(`${addr} is not an address; use ${SERVICE_ADDRESS_FORMS}`)
       }
       const list = new CheckList()
-      await list.run('service', async () => connectTo(address, timeoutMs))
+      await list.run('service', async () => checkTcpConnect(address, timeoutMs))
       return list.checks
     }),
   )

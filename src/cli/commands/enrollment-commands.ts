@@ -20,14 +20,14 @@ const createJoinKey = defineCommand({
   summary: 'Create a join key for enrolling agents',
   description:
     'Prints the key, which cannot be retrieved later. An agent needs it once, as ' +
-      '--connect.join-key. Nodes must have state_dir or state_url, and keys in upstream.auth.',
+    '--connect.join-key. Nodes must have state_dir or state_url, and keys in upstream.auth.',
   examples: [
     'piko admin join-key create --names pump-17',
     "piko admin join-key create --names 'pump-*' --uses 1000 --expires-in 7d --labels fleet=pumps",
     "piko admin join-key create --names 'acme-*' --uses 2 --shared acme",
   ],
   root: adminConfig,
-  own: section({
+  flags: section({
     names: text({
       required: true,
       help: 'Names that agents may use: an exact name, or a prefix ending in *.',
@@ -35,7 +35,8 @@ const createJoinKey = defineCommand({
     listen: list({
       ifEmpty: 'refused',
       default: ['{name}', '{name}--*'],
-      help: 'Endpoints that each agent may listen on: ids, or prefixes ending in *. {name} is ' +
+      help:
+        'Endpoints that each agent may listen on: ids, or prefixes ending in *. {name} is ' +
         "the agent's name.",
     }),
     shared: list({
@@ -55,18 +56,28 @@ const createJoinKey = defineCommand({
       help: 'Whether a re-imaged device may reuse the name of an agent that is gone.',
     }),
   }),
-  async run({ config, own: { expiresInMs, labels, shared, reenroll, ...terms }, context }) {
+  async run({ config, flags: { expiresInMs, labels, shared, reenroll, ...keyOptions }, context }) {
     const expiry = { expires_in: formatDuration(expiresInMs) }
     // 0.3.0 nodes reject these properties, so only send them if they differ from the defaults.
-    const later = {
+    const newerProperties = {
       ...(shared.length > 0 && { shared }),
       ...(reenroll !== 'never' && { reenroll }),
     }
-    const body = { ...terms, ...expiry, ...later, labels: Object.fromEntries(labels) }
-    const call = { what: 'create a join key', method: 'POST', path: 'join-keys', body } as const
-    const made = (await callApi(config, call)) as CreatedJoinKeyDocument
-    context.print(`${made.key}\n`)
-    for (const warning of writeWarnings(made)) context.warn(warning)
+    const body = {
+      ...keyOptions,
+      ...expiry,
+      ...newerProperties,
+      labels: Object.fromEntries(labels),
+    }
+    const call = {
+      operation: 'create a join key',
+      method: 'POST',
+      path: 'join-keys',
+      body,
+    } as const
+    const created = (await callApi(config, call)) as CreatedJoinKeyDocument
+    context.print(`${created.key}\n`)
+    for (const warning of writeWarnings(created)) context.warn(warning)
     return ExitCode.ok
   },
 })
@@ -79,7 +90,7 @@ const listJoinKeys = defineCommand({
   examples: ['piko admin join-key list --output table'],
   root: apiConfig,
   async run({ config, context }) {
-    const call = { what: 'get join keys', method: 'GET', path: 'join-keys' } as const
+    const call = { operation: 'get join keys', method: 'GET', path: 'join-keys' } as const
     const value = (await callApi(config, call)) as JoinKeysDocument
     const headings = ['ID', 'NAMES', 'TENANT', 'USED', 'USES', 'APPROVE', 'EXPIRES']
     const rows = value.join_keys.map(({ id, names, used, uses, approve, ...key }) => {
@@ -96,11 +107,11 @@ const deleteJoinKey = adminCommand({
   summary: 'Delete a join key',
   description:
     'The key can no longer be used to enroll; agents already enrolled are unaffected. "piko ' +
-      'admin join-key list" shows the ids.',
+    'admin join-key list" shows the ids.',
   examples: ['piko admin join-key delete 3f9a61c04be27d58'],
-  own: section({}),
+  flags: section({}),
   call: ({ positionals: [id = ''] }) => ({
-    what: 'delete the join key',
+    operation: 'delete the join key',
     method: 'DELETE',
     path: `join-keys/${encodeURIComponent(id)}`,
   }),
@@ -114,15 +125,18 @@ const approveAgent = adminCommand({
   summary: 'Approve a pending agent',
   description:
     'An agent is pending if it is new, re-imaged or forgotten. Compare its key fingerprint ' +
-      'with the one in its log; a forgotten agent requires --key-fingerprint. The agent ' +
-      'connects on its next retry.',
+    'with the one in its log; a forgotten agent requires --key-fingerprint. The agent ' +
+    'connects on its next retry.',
   examples: ['piko admin agent approve pump-17'],
-  own: section({
+  flags: section({
     tenant: tenantFlag,
-    keyFingerprint: text({ ifEmpty: 'refused', help: 'Only approve the key pair with this fingerprint.' }),
+    keyFingerprint: text({
+      ifEmpty: 'refused',
+      help: 'Only approve the key pair with this fingerprint.',
+    }),
   }),
-  call: ({ positionals: [name = ''], own: { tenant, keyFingerprint } }) => ({
-    what: `approve agent ${JSON.stringify(name)}`,
+  call: ({ positionals: [name = ''], flags: { tenant, keyFingerprint } }) => ({
+    operation: `approve agent ${JSON.stringify(name)}`,
     method: 'POST',
     path: `agents/${encodeURIComponent(name)}/approve`,
     query: { tenant, ...(keyFingerprint !== '' && { key_fingerprint: keyFingerprint }) },
@@ -135,23 +149,24 @@ const changeAgent = adminCommand({
   summary: 'Change the labels or endpoints of an enrolled agent',
   description:
     'Each flag replaces the whole list. Within 2 s, all nodes close the tunnels that ' +
-      '--listen no longer allows.',
+    '--listen no longer allows.',
   examples: [
     'piko admin agent change pump-17 --labels fleet=pumps --labels site=basel',
     "piko admin agent change pump-17 --listen '{name}'",
   ],
-  own: section({
+  flags: section({
     tenant: tenantFlag,
     listen: list({
       ifEmpty: 'refused',
-      help: "The agent's endpoints, including shared ones: ids, or prefixes ending in *. {name} " +
+      help:
+        "The agent's endpoints, including shared ones: ids, or prefixes ending in *. {name} " +
         "is the agent's name.",
     }),
     labels: labelList({ ifEmpty: 'refused', help: "The agent's labels in the agent list." }),
     dropLabels: flag({ help: "Remove all of the agent's labels." }),
   }),
-  call: ({ positionals: [name = ''], own: { tenant, listen, labels, dropLabels } }) => ({
-    what: `change agent ${JSON.stringify(name)}`,
+  call: ({ positionals: [name = ''], flags: { tenant, listen, labels, dropLabels } }) => ({
+    operation: `change agent ${JSON.stringify(name)}`,
     method: 'PATCH',
     path: `agents/${encodeURIComponent(name)}`,
     query: { tenant },
@@ -169,9 +184,9 @@ function agentCommand(verb: 'remove' | 'clear', summary: string, description: st
     summary,
     description,
     examples: [`piko admin agent ${verb} pump-17`],
-    own: section({ tenant: tenantFlag }),
-    call: ({ positionals: [name = ''], own: { tenant } }) => ({
-      what: `${verb} agent ${JSON.stringify(name)}`,
+    flags: section({ tenant: tenantFlag }),
+    call: ({ positionals: [name = ''], flags: { tenant } }) => ({
+      operation: `${verb} agent ${JSON.stringify(name)}`,
       method: verb === 'clear' ? 'DELETE' : 'POST',
       path: `agents/${encodeURIComponent(name)}${verb === 'clear' ? '' : `/${verb}`}`,
       query: { tenant },

@@ -8,10 +8,10 @@ import { unreachable } from '../../std/assert.ts'
 import { describeError } from '../../std/errors.ts'
 import { type Command, defineCommand, type CommandContext } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
-import { adminTargetOf, callApi } from '../status/admin-client.ts'
+import { toAdminTarget, callApi } from '../status/admin-client.ts'
 import { type ApiConfig, apiConfig, type OutputFormat } from '../status/settings.ts'
 import { renderStatus, type StatusDocument } from '../status/status-output.ts'
-import { printable, type TableRow } from '../status/text-table.ts'
+import { formatCell, type TableRow } from '../status/text-table.ts'
 
 const eventFlags = section({
   follow: flag({ help: 'Keep streaming new events as they happen.' }),
@@ -39,18 +39,18 @@ const eventsCommand = defineCommand({
   summary: 'Show or follow cluster events',
   description:
     'Shows recent events from all nodes: endpoints, agents and nodes coming and going, ' +
-      'expiring certificates, and limits. With --follow, it streams new events and reconnects ' +
-      'without missing any if its node stops; JSON output is then one event per line.',
+    'expiring certificates, and limits. With --follow, it streams new events and reconnects ' +
+    'without missing any if its node stops; JSON output is then one event per line.',
   examples: [
     'piko status events --output table',
     'piko status events --follow --types endpoint.*,node.*',
     'piko status events --follow --subject orders --output json',
   ],
   root: apiConfig,
-  own: eventFlags,
-  async run({ config, own, context }) {
-    const events = await lastEvents(config, own)
-    if (own.follow) await follow(config, own, context)
+  flags: eventFlags,
+  async run({ config, flags, context }) {
+    const events = await fetchRecentEvents(config, flags)
+    if (flags.follow) await follow(config, flags, context)
     else context.print(renderStatus(eventsDocument(events), config.output))
     return ExitCode.ok
   },
@@ -62,12 +62,12 @@ type EventFlags = ConfigOf<typeof eventFlags>
  * Fetches recent events. Also called for `--follow`, so that an unreachable node fails with a clear
  * error.
  */
-async function lastEvents(
+async function fetchRecentEvents(
   config: ApiConfig,
   { types, tenant, subject, last }: EventFlags,
 ): Promise<readonly PikoEvent[]> {
   const result = await callApi(config, {
-    what: 'get events',
+    operation: 'get events',
     method: 'GET',
     path: 'events/recent',
     query: { types: types.join(','), tenant, subject, limit: String(last) },
@@ -84,16 +84,16 @@ async function follow(
   context: CommandContext,
 ): Promise<void> {
   const { output } = config
-  const events = followEvents(new AdminPort(adminTargetOf(config)), {
+  const events = followEvents(new AdminPort(toAdminTarget(config)), {
     types,
     tenantId: tenant === '' ? undefined : tenant,
     subject: subject === '' ? undefined : subject,
     last,
     onReconnecting: (reason) => context.warn(`piko: ${describeError(reason)}; reconnecting\n`),
   })
-  context.print(eventsHead(output))
+  context.print(formatStreamHeader(output))
   const printAll = async (): Promise<void> => {
-    for await (const event of events) context.print(eventText(event, output))
+    for await (const event of events) context.print(formatEvent(event, output))
   }
   await Promise.race([printAll(), ...(context.outputClosed ? [context.outputClosed] : [])])
 }
@@ -112,40 +112,40 @@ const HEADINGS = COLUMNS.map(([heading]) => heading)
 
 /** Builds the output for a complete list of events. */
 function eventsDocument(events: readonly PikoEvent[]): StatusDocument {
-  return { value: { events }, headings: HEADINGS, rows: events.map(rowOf) }
+  return { value: { events }, headings: HEADINGS, rows: events.map(toTableRow) }
 }
 
 /** Formats the header that precedes a stream of events. */
-function eventsHead(format: OutputFormat): string {
+function formatStreamHeader(format: OutputFormat): string {
   if (format === 'yaml') return 'events:\n'
-  return format === 'json' ? '' : fixedRow(HEADINGS)
+  return format === 'json' ? '' : formatFixedWidthRow(HEADINGS)
 }
 
 /** Formats one streamed event as a YAML list item, a JSON line or a table row. */
-function eventText(event: PikoEvent, format: OutputFormat): string {
+function formatEvent(event: PikoEvent, format: OutputFormat): string {
   switch (format) {
     case 'yaml':
       return renderStatus({ value: [event], headings: [], rows: [] }, format)
     case 'json':
       return `${JSON.stringify(event)}\n`
     case 'table':
-      return fixedRow(rowOf(event))
+      return formatFixedWidthRow(toTableRow(event))
     default:
       return unreachable(format)
   }
 }
 
-function rowOf(event: PikoEvent): TableRow {
+function toTableRow(event: PikoEvent): TableRow {
   // For example, `reason=closed agent=vm1`.
-  const facts = Object.entries(event.data).map(
+  const dataPairs = Object.entries(event.data).map(
     ([name, value]) => `${name}=${typeof value === 'string' ? value : JSON.stringify(value)}`,
   )
   const { timestamp, type, subject, tenant_id: tenantId, node_id: nodeId } = event
-  return [timestamp, type, subject, tenantId, nodeId, facts.join(' ')]
+  return [timestamp, type, subject, tenantId, nodeId, dataPairs.join(' ')]
 }
 
-function fixedRow(values: TableRow): string {
-  const cells = values.map((value, column) => printable(value).padEnd(COLUMNS[column]?.[1] ?? 0))
+function formatFixedWidthRow(values: TableRow): string {
+  const cells = values.map((value, column) => formatCell(value).padEnd(COLUMNS[column]?.[1] ?? 0))
   return `${cells.join('   ').trimEnd()}\n`
 }
 

@@ -9,7 +9,7 @@ import {
 import {
   LOCAL_ADDRESS_FORMS,
   parseLocalAddress,
-  proxyAddressMistake,
+  validateProxyAddress,
 } from '../../forward/local-address.ts'
 import { type Command, defineCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
@@ -22,7 +22,7 @@ const forwardTcpCommand = defineCommand({
   summary: 'Forward a local port to a TCP endpoint',
   description:
     'Listens on <addr> and forwards each connection through Piko to the TCP endpoint. <addr> ' +
-      `is ${LOCAL_ADDRESS_FORMS}.`,
+    `is ${LOCAL_ADDRESS_FORMS}.`,
   examples: [
     'piko forward tcp 7000 my-redis',
     'piko forward tcp 127.0.0.1:5432 my-db --connect.url https://piko.example.com:8000',
@@ -32,10 +32,10 @@ const forwardTcpCommand = defineCommand({
   async run({ config, positionals, source, context }) {
     const [addr, endpointId] = positionals as [string, string]
     checkAddress(addr)
-    const asForward = ({ target, ...changed }: ForwardTcpConfig): ForwardConfig => {
+    const toForwardConfig = ({ target, ...changed }: ForwardTcpConfig): ForwardConfig => {
       return { ...changed, ports: [{ addr, endpointId, target, protocol: 'tcp' }] }
     }
-    return runForward({ context, config, source, read: asForward })
+    return runForward({ context, config, source, read: toForwardConfig })
   },
 })
 
@@ -45,19 +45,19 @@ const forwardSocksCommand = defineCommand({
   summary: "Run a local proxy into an agent's network",
   description:
     'Listens on <addr> for SOCKS5 and HTTP CONNECT, and forwards each connection to the ' +
-      'target that the client requests, through a "piko agent network" endpoint. <addr> is a ' +
-      'port, or a loopback address and port.',
+    'target that the client requests, through a "piko agent network" endpoint. <addr> is a ' +
+    'port, or a loopback address and port.',
   examples: ['piko forward socks 1080 site-a'],
   root: forwardSocksConfig,
   async run({ config, positionals, source, context }) {
     const [addr, endpointId] = positionals as [string, string]
     checkAddress(addr)
-    const mistake = proxyAddressMistake(addr)
-    if (mistake !== undefined) throw new UsageError(mistake)
-    const asForward = (changed: ForwardSocksConfig): ForwardConfig => {
+    const error = validateProxyAddress(addr)
+    if (error !== undefined) throw new UsageError(error)
+    const toForwardConfig = (changed: ForwardSocksConfig): ForwardConfig => {
       return { ...changed, ports: [{ addr, endpointId, target: '', protocol: 'socks' }] }
     }
-    return runForward({ context, config, source, read: asForward })
+    return runForward({ context, config, source, read: toForwardConfig })
   },
 })
 
@@ -67,9 +67,9 @@ const forwardStdioCommand = defineCommand({
   summary: 'Connect standard input and output to a TCP endpoint',
   description:
     'Forwards one connection through Piko without a local port, for use as an ssh ' +
-      'ProxyCommand. Exits once both the input and the service have closed or, on a terminal, ' +
-      'once the service has. The exit code is 1 if the connection cannot be opened or is ' +
-      'aborted.',
+    'ProxyCommand. Exits once both the input and the service have closed or, on a terminal, ' +
+    'once the service has. The exit code is 1 if the connection cannot be opened or is ' +
+    'aborted.',
   examples: ['piko forward stdio pump-17--ssh', 'piko forward stdio site-a --target 10.0.0.7:22'],
   root: forwardStdioConfig,
   async run({ config, positionals }) {

@@ -11,7 +11,7 @@ import { CodedError, toError } from '../../std/errors.ts'
 import { type Command, defineCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import {
-  adminTargetOf,
+  toAdminTarget,
   explainFailure,
   explainWrongPort,
   failureCode,
@@ -39,7 +39,9 @@ export const healthConfig = section({
     help: 'Check readiness to serve requests, not just liveness.',
   }),
   optional: flag({
-    help: 'Succeed if nothing is listening at the URL, since an agent may run without a metrics port.',
+    help:
+      'Succeed if nothing is listening at the URL, since an ' +
+      'agent may run without a metrics port.',
   }),
   timeoutMs: duration({ default: '5s', help: 'Response timeout.' }),
   ...orFile(
@@ -57,7 +59,7 @@ const healthCommand = defineCommand({
   summary: 'Check whether a node or an agent is healthy',
   description:
     'Checks the health of a node or an agent. Exits with 0 if it is healthy; otherwise ' +
-      'prints the reason and exits with 1. Intended for container and service health checks.',
+    'prints the reason and exits with 1. Intended for container and service health checks.',
   examples: [
     'piko health',
     'piko health --ready',
@@ -65,7 +67,7 @@ const healthCommand = defineCommand({
   ],
   root: healthConfig,
   async run({ config, context }) {
-    context.print(`${await askHealth(config)}\n`)
+    context.print(`${await checkHealth(config)}\n`)
     return ExitCode.ok
   },
 })
@@ -82,20 +84,21 @@ class HealthError extends CodedError<'unhealthy'> {
 /**
  * Resolves with a message such as `http://localhost:8002 is healthy`. Rejects with a HealthError.
  */
-async function askHealth(config: HealthConfig): Promise<string> {
-  const { url: given } = config.server
+async function checkHealth(config: HealthConfig): Promise<string> {
+  const { url: configuredUrl } = config.server
   const signal = AbortSignal.timeout(config.timeoutMs)
-  for (const base of given === '' ? LOCAL_URLS : [given]) {
-    const found = await askAt(base, config, signal)
-    if (found !== undefined) return found
+  for (const base of configuredUrl === '' ? LOCAL_URLS : [configuredUrl]) {
+    const result = await checkUrl(base, config, signal)
+    if (result !== undefined) return result
   }
-  const nowhere = `nothing listens at ${given === '' ? LOCAL_URLS.join(' or ') : given}`
-  if (config.optional) return nowhere
-  throw new HealthError(`${nowhere}; check that the program runs, and --server.url`)
+  const notListeningMessage =
+    'nothing listens at ' + `${configuredUrl === '' ? LOCAL_URLS.join(' or ') : configuredUrl}`
+  if (config.optional) return notListeningMessage
+  throw new HealthError(`${notListeningMessage}; check that the program runs, and --server.url`)
 }
 
 /** Checks one URL. Resolves with undefined if nothing is listening at `base`. */
-async function askAt(
+async function checkUrl(
   base: string,
   config: HealthConfig,
   signal: AbortSignal,
@@ -103,13 +106,13 @@ async function askAt(
   const path = config.ready ? 'ready' : 'health'
   // A health check tests the program itself, so it never goes through an HTTP proxy.
   const target = {
-    ...adminTargetOf({ ...config, server: { url: base } }),
+    ...toAdminTarget({ ...config, server: { url: base } }),
     proxyUrl: 'none',
   } as const
-  const ask = async (other?: Partial<AdminTarget>): Promise<AdminResponse> =>
-    new AdminPort({ ...target, ...other }).exchange({ path }, signal)
+  const send = async (overrides?: Partial<AdminTarget>): Promise<AdminResponse> =>
+    new AdminPort({ ...target, ...overrides }).exchange({ path }, signal)
   try {
-    const response = await (config.server.url === '' ? askLocal(base, ask, signal) : ask())
+    const response = await (config.server.url === '' ? requestLocal(base, send, signal) : send())
     const { status } = response
     if (status === 200) return `${base} is ${config.ready ? 'ready' : 'healthy'}`
     const wrongPort = explainWrongPort(response, base)
@@ -131,17 +134,17 @@ async function askAt(
  * Tries a local port without TLS, then with TLS. The certificate is not verified, because it may
  * not cover localhost and the request contains no secrets.
  */
-async function askLocal(
+async function requestLocal(
   base: string,
-  ask: (target: Partial<AdminTarget>) => Promise<AdminResponse>,
+  send: (target: Partial<AdminTarget>) => Promise<AdminResponse>,
   signal: AbortSignal,
 ): Promise<AdminResponse> {
   try {
-    return await ask({ token: '' })
+    return await send({ token: '' })
   } catch (error) {
     if (failureCode(error) === 'ECONNREFUSED' || signal.aborted) throw error
     const secure = new URL(base.replace('http:', 'https:'))
-    return ask({ url: secure, token: '', tls: new ClientTls({ insecureSkipVerify: true }) })
+    return send({ url: secure, token: '', tls: new ClientTls({ insecureSkipVerify: true }) })
   }
 }
 

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { loadConfig } from '../../config/read/load-config.ts'
-import { exposureWarnings, plainTokenPorts } from '../../server/node/port-exposure.ts'
+import { exposureWarnings, findPlaintextTokenPorts } from '../../server/node/port-exposure.ts'
 import { serverConfig } from '../../server/settings.ts'
 import { COMMANDS } from './init-command.ts'
 
@@ -18,19 +18,22 @@ async function init(dir: string, flags: Record<string, string> = {}): Promise<st
   return printed
 }
 
-test.each(['piko', `it's: #a "$name"`])('the configuration generated in %s is valid and requires authentication', async (name) => {
-  const dir = newDir(name)
-  await init(dir)
-  const onWarning = () => expect.fail('a warning')
-  const file = join(dir, 'server.yaml')
-  const config = loadConfig(serverConfig, { file, files: 'check', onWarning })
-  expect(config.stateDir).toBe(join(dir, 'state'))
-  expect(config.proxy.publicUrl).toBe('https://*.piko.example.com')
-  expect([...exposureWarnings(config), ...plainTokenPorts(config)]).toEqual([])
-  for (const each of ['.', ...readdirSync(dir)]) {
-    expect(statSync(join(dir, each)).mode & 0o077).toBe(0)
-  }
-})
+test.each(['piko', `it's: #a "$name"`])(
+  'the configuration generated in %s is valid and requires authentication',
+  async (name) => {
+    const dir = newDir(name)
+    await init(dir)
+    const onWarning = () => expect.fail('a warning')
+    const file = join(dir, 'server.yaml')
+    const config = loadConfig(serverConfig, { file, files: 'check', onWarning })
+    expect(config.stateDir).toBe(join(dir, 'state'))
+    expect(config.proxy.publicUrl).toBe('https://*.piko.example.com')
+    expect([...exposureWarnings(config), ...findPlaintextTokenPorts(config)]).toEqual([])
+    for (const each of ['.', ...readdirSync(dir)]) {
+      expect(statSync(join(dir, each)).mode & 0o077).toBe(0)
+    }
+  },
+)
 
 test('a custom port appears in the URLs, and no secrets are printed', async () => {
   const dir = newDir()

@@ -9,8 +9,8 @@ import { address, text, url } from '../../config/schema/text-fields.ts'
 import { DAY_MS } from '../../std/duration.ts'
 import { isHostOrWildcard } from '../../std/host-name.ts'
 import { formatHostPort, type HostPort } from '../../std/host-port.ts'
-import { ipBytes } from '../../std/ip-address.ts'
-import { shellWord } from '../../std/shell-word.ts'
+import { parseIp } from '../../std/ip-address.ts'
+import { shellQuote } from '../../std/shell-quote.ts'
 import { type Command, definePlainCommand } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 import { UsageError } from '../usage.ts'
@@ -19,8 +19,10 @@ import { UsageError } from '../usage.ts'
 const initFlags = section({
   domain: text({
     required: true,
-    check: domainMistake,
-    help: 'Domain that agents connect to, such as piko.example.com. Endpoints get subdomains of it.',
+    check: validateDomain,
+    help:
+      'Domain that agents connect to, such as piko.example.com. ' +
+      'Endpoints get subdomains of it.',
   }),
   email: text({
     required: true,
@@ -70,21 +72,23 @@ const initFlags = section({
 type InitConfig = ConfigOf<typeof initFlags>
 
 /** Reserved example domains (RFC 2606 §3). Let's Encrypt rejects contact addresses in them. */
-const EXAMPLE_MAIL = /[@.]example\.(com|net|org)$/i
+const EXAMPLE_EMAIL = /[@.]example\.(com|net|org)$/i
 
 /** Returns the listen address of the node's name server, or undefined if it has none. */
 function nameServerAddress({ wildcard, acme }: InitConfig): HostPort | undefined {
   return acme.dns.bindAddr ?? (wildcard ? { host: '', port: 53 } : undefined)
 }
 
-function domainMistake(domain: string): string | undefined {
+function validateDomain(domain: string): string | undefined {
   if (/(^|\.)localhost$/i.test(domain)) {
-    return 'no CA issues certificates for localhost; on your own machine, piko server needs no ' +
+    return (
+      'no CA issues certificates for localhost; on your own machine, piko server needs no ' +
       'settings'
+    )
   }
   const isName =
     /^[a-z0-9-]+(\.[a-z0-9-]+)+$/i.test(domain) && isHostOrWildcard(domain.toLowerCase())
-  if (isName && ipBytes(domain) === undefined) return undefined
+  if (isName && parseIp(domain) === undefined) return undefined
   return 'domain must be a DNS name such as piko.example.com, without https://, * or a port'
 }
 
@@ -94,25 +98,27 @@ const initCommand = definePlainCommand({
   summary: 'Generate settings and keys for an Internet-facing node',
   description:
     'Writes a directory with server.yaml, keys and an admin token. The configuration uses ' +
-      'HTTPS with automatic certificates, one port for clients and agents, and requires a ' +
-      'token for every endpoint. Prints the DNS records to create and the next commands. It ' +
-      'never overwrites files or connects to the network.',
+    'HTTPS with automatic certificates, one port for clients and agents, and requires a ' +
+    'token for every endpoint. Prints the DNS records to create and the next commands. It ' +
+    'never overwrites files or connects to the network.',
   examples: [
     'piko init --domain piko.example.com --email ops@example.com',
     'piko init --domain piko.example.com --email ops@example.com --dir /etc/piko',
     'piko init --domain piko.example.com --email ops@example.com --wildcard',
   ],
-  own: initFlags,
-  async run({ own, context }) {
-    if (own.acme.dns.hook !== '' && nameServerAddress(own) !== undefined) {
-      throw new UsageError('use --wildcard or --acme.dns.hook, not both: either one obtains the wildcard certificate')
+  flags: initFlags,
+  async run({ flags, context }) {
+    if (flags.acme.dns.hook !== '' && nameServerAddress(flags) !== undefined) {
+      throw new UsageError(
+        'use --wildcard or --acme.dns.hook, not both: either one obtains the wildcard certificate',
+      )
     }
-    writeAll(own.dir, await nodeFiles(own))
-    context.print(nextSteps(own))
-    if (EXAMPLE_MAIL.test(own.email)) {
+    writeAll(flags.dir, await generateNodeFiles(flags))
+    context.print(nextSteps(flags))
+    if (EXAMPLE_EMAIL.test(flags.email)) {
       context.warn(
-        `warning: ${own.email} is only an example, and a certificate authority may reject ` +
-          `it; set acme.email to your own address in ${join(own.dir, 'server.yaml')}\n`,
+        `warning: ${flags.email} is only an example, and a certificate authority may reject ` +
+          `it; set acme.email to your own address in ${join(flags.dir, 'server.yaml')}\n`,
       )
     }
     return ExitCode.ok
@@ -123,9 +129,11 @@ const initCommand = definePlainCommand({
 function writeAll(dir: string, files: Readonly<Record<string, string>>): void {
   mkdirSync(dir, { recursive: true, mode: 0o700 })
   const paths = Object.keys(files).map((name) => join(dir, name))
-  const taken = paths.find((file) => lstatSync(file, { throwIfNoEntry: false }) !== undefined)
-  if (taken !== undefined) {
-    throw new UsageError(`${taken} exists, so nothing was written; choose another --dir`)
+  const existingPath = paths.find(
+    (file) => lstatSync(file, { throwIfNoEntry: false }) !== undefined,
+  )
+  if (existingPath !== undefined) {
+    throw new UsageError(`${existingPath} exists, so nothing was written; choose another --dir`)
   }
   const written: string[] = []
   try {
@@ -139,16 +147,16 @@ function writeAll(dir: string, files: Readonly<Record<string, string>>): void {
   }
 }
 
-const ADMIN_TOKEN_S = (365 * DAY_MS) / 1_000
+const ADMIN_TOKEN_TTL_S = (365 * DAY_MS) / 1_000
 
 /** Generates the files of a new node, including fresh keys, keyed by file name. */
-async function nodeFiles(config: InitConfig): Promise<Readonly<Record<string, string>>> {
+async function generateNodeFiles(config: InitConfig): Promise<Readonly<Record<string, string>>> {
   const keys = await import('../tokens/signing-key.ts')
   const { newSigningKey, publicPem, readSigningKey, signToken } = keys
   const [signing, admin] = [newSigningKey('ES256'), newSigningKey('ES256')]
   const adminKey = await readSigningKey(admin)
   const iat = Math.floor(Date.now() / 1_000)
-  const claims = { sub: 'admin', exp: iat + ADMIN_TOKEN_S, iat, jti: randomUUID() }
+  const claims = { sub: 'admin', exp: iat + ADMIN_TOKEN_TTL_S, iat, jti: randomUUID() }
   return {
     'server.yaml': serverYaml(config),
     'signing.pem': signing,
@@ -169,14 +177,14 @@ function publicHost({ domain, proxy }: InitConfig): string {
 /** Generates server.yaml. Paths are absolute, so that the node can start from any directory. */
 function serverYaml(config: InitConfig): string {
   const { email, dir, acme, proxy } = config
-  const file = (name: string): string => scalar(resolve(dir, name))
+  const file = (name: string): string => toYamlScalar(resolve(dir, name))
   const dnsAddr = nameServerAddress(config)
-  const ofAcme = [
-    `email: ${scalar(email)}`,
-    acme.directory && `directory: ${scalar(acme.directory)}`,
-    acme.rootCas && `root_cas: ${scalar(resolve(acme.rootCas))}`,
-    dnsAddr && `dns:\n    bind_addr: ${scalar(formatHostPort(dnsAddr))}`,
-    acme.dns.hook && `dns:\n    hook: ${scalar(resolve(acme.dns.hook))}`,
+  const acmeLines = [
+    `email: ${toYamlScalar(email)}`,
+    acme.directory && `directory: ${toYamlScalar(acme.directory)}`,
+    acme.rootCas && `root_cas: ${toYamlScalar(resolve(acme.rootCas))}`,
+    dnsAddr && `dns:\n    bind_addr: ${toYamlScalar(formatHostPort(dnsAddr))}`,
+    acme.dns.hook && `dns:\n    hook: ${toYamlScalar(resolve(acme.dns.hook))}`,
   ]
   return `# piko server
 
@@ -185,12 +193,12 @@ state_dir: ${file('state')}
 
 # Certificates are ordered and renewed automatically.
 acme:
-  ${ofAcme.filter(Boolean).join('\n  ')}
+  ${acmeLines.filter(Boolean).join('\n  ')}
 
 # For clients. Endpoints require a token unless an access rule allows otherwise.
 proxy:
-  bind_addr: ${scalar(formatHostPort(proxy.bindAddr))}
-  redirect_addr: ${scalar(formatHostPort(proxy.redirectAddr))}
+  bind_addr: ${toYamlScalar(formatHostPort(proxy.bindAddr))}
+  redirect_addr: ${toYamlScalar(formatHostPort(proxy.redirectAddr))}
   public_url: https://*.${publicHost(config)}
   tls:
     acme: true
@@ -231,7 +239,7 @@ cluster:
 }
 
 /** Serializes a string as a single-line YAML scalar. */
-function scalar(value: string): string {
+function toYamlScalar(value: string): string {
   return stringify(value, { lineWidth: 0, blockQuote: false, doubleQuotedAsJSON: true }).trimEnd()
 }
 
@@ -268,7 +276,7 @@ function nextSteps(config: InitConfig): string {
     acme.dns.hook === '' && nameServerAddress(config) === undefined
       ? 'The endpoint gets its certificate a few seconds after the agent connects.'
       : 'One certificate serves all endpoints.'
-  const file = (name: string): string => shellWord(join(dir, name))
+  const file = (name: string): string => shellQuote(join(dir, name))
   const token = `piko token create --key-file ${file('signing.pem')}`
   return `Wrote the settings and keys of a node to ${dir}.
 
@@ -278,7 +286,7 @@ function nextSteps(config: InitConfig): string {
    Without systemd, or to try it in this terminal, omit "sudo" and "install".
 
     sudo piko install server --config.path ${file('server.yaml')}
-    export PIKO_ADMIN_TOKEN=$(cat ${shellWord(resolve(dir, 'admin.token'))})
+    export PIKO_ADMIN_TOKEN=$(cat ${shellQuote(resolve(dir, 'admin.token'))})
     piko server doctor
 
 3. Connect a service at port 3000. The agent can run on any machine that has its token.

@@ -12,62 +12,68 @@ import { serverConfig } from '../../server/settings.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { definePlainCommand, hideSecrets } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
-import { THIS_MACHINE as machine } from '../install/machine.ts'
-import { type InstallCall, readAgent, readServer } from '../install/read-service.ts'
+import { LOCAL_MACHINE as machine } from '../install/machine.ts'
+import { type InstallInvocation, readAgent, readServer } from '../install/read-service.ts'
 import type { ProgramFiles, Service, ServiceNames } from '../install/service-plan.ts'
 import {
   agentNames,
   installPlan,
   SERVER_NAMES,
-  UNIT_FOLDER,
+  UNIT_DIR,
   uninstallPlan,
 } from '../install/service-plan.ts'
 import {
   applySteps,
   checkSystemd,
-  logOf,
-  outcomeOf,
-  stateOf,
-  stepsText,
+  readUnitLog,
+  waitForStart,
+  getUnitState,
+  formatSteps,
 } from '../install/systemd.ts'
 import { UsageError } from '../usage.ts'
 
 const dryRun = flag({ basic: true, help: 'Print the steps without changing anything.' })
 
 interface InstallOptions extends Omit<Command, 'sections' | 'execute'> {
-  readonly own: Section
+  readonly flags: Section
   /** The settings to list in the help. */
   readonly root: Section
-  readonly read: (call: InstallCall) => Service
+  readonly read: (call: InstallInvocation) => Service
 }
 
 /**
  * Defines an install command. The valid flags depend on the positional arguments, so `read` parses
  * them.
  */
-function installCommand({ own, root, read, ...texts }: InstallOptions): Command {
-  const sections = [own, root, configFlags]
+function installCommand({ flags, root, read, ...helpInfo }: InstallOptions): Command {
+  const sections = [flags, root, configFlags]
   return {
-    ...texts,
+    ...helpInfo,
     sections,
-    async execute(given, context) {
-      hideSecrets(texts.words, { argv: given, sections, context })
-      const argv = given.map((word) => word.replace(/^--(?=join-key-file(=|$))/, '--connect.'))
-      const asked = parseFlags(sections, argv).flags.get('dry-run')?.at(-1)?.text ?? 'false'
-      const isDry = asked !== 'false'
-      if (!isDry) checkSystemd()
-      const service = read({ argv, own, env: context.env, cwd: process.cwd(), machine })
-      const { steps, notes, isConfigAlone } = installPlan(service, runningProgram(), machine)
+    async execute(rawArgv, context) {
+      hideSecrets(helpInfo.words, { argv: rawArgv, sections, context })
+      const argv = rawArgv.map((word) => word.replace(/^--(?=join-key-file(=|$))/, '--connect.'))
+      const dryRunValue = parseFlags(sections, argv).flags.get('dry-run')?.at(-1)?.text ?? 'false'
+      const isDryRun = dryRunValue !== 'false'
+      if (!isDryRun) checkSystemd()
+      const service = read({
+        argv,
+        installFlags: flags,
+        env: context.env,
+        cwd: process.cwd(),
+        machine,
+      })
+      const { steps, notes, isConfigFileMounted } = installPlan(service, runningProgram(), machine)
       for (const note of notes) context.warn(`note: ${note}\n`)
-      if (isDry) {
-        context.print(stepsText(steps))
+      if (isDryRun) {
+        context.print(formatSteps(steps))
         return ExitCode.ok
       }
       applySteps(steps.slice(0, -1))
-      const earlier = stateOf(service.names.unit)['InvocationID']
+      const previousInvocationId = getUnitState(service.names.unit)['InvocationID']
       const startMs = Date.now()
       applySteps(steps.slice(-1))
-      return report(service, { startMs, earlier, isConfigAlone }, context)
+      return reportStartup(service, { startMs, previousInvocationId, isConfigFileMounted }, context)
     },
   }
 }
@@ -79,32 +85,38 @@ function runningProgram(): ProgramFiles {
   return { file, node: process.execPath }
 }
 
-interface Start {
-  readonly isConfigAlone: boolean
+interface StartInfo {
+  readonly isConfigFileMounted: boolean
   readonly startMs: number
   /** The unit's InvocationID before the restart. */
-  readonly earlier: string | undefined
+  readonly previousInvocationId: string | undefined
 }
 
-async function report(service: Service, start: Start, context: CommandContext): Promise<number> {
-  const { startMs, earlier, isConfigAlone } = start
+async function reportStartup(
+  service: Service,
+  start: StartInfo,
+  context: CommandContext,
+): Promise<number> {
+  const { startMs, previousInvocationId, isConfigFileMounted } = start
   const { names, configFile, stateDir } = service
   const { unit, user } = names
   context.print(`Starting ${unit} as the user ${user}.\n`)
-  const outcome = await outcomeOf(unit, earlier)
+  const outcome = await waitForStart(unit, previousInvocationId)
   if (outcome !== 'ready') {
-    const what =
+    const statusText =
       outcome === 'ended'
         ? 'did not start. systemd retries every second; fix the cause and run this again'
         : 'is running, but has no tunnel yet. It keeps retrying, including while it waits for ' +
           'approval'
-    context.warn(`${logOf(unit, startMs)}\n\npiko: ${unit} ${what}. Log: journalctl -u ${unit}\n`)
+    context.warn(
+      `${readUnitLog(unit, startMs)}\n\npiko: ${unit} ${statusText}. Log: journalctl -u ${unit}\n`,
+    )
     return ExitCode.failure
   }
   const settings =
     configFile === undefined
       ? 'run this command again to change them'
-      : `edit ${configFile}, then: systemctl ${isConfigAlone ? 'restart' : 'reload'} ${unit}`
+      : `edit ${configFile}, then: systemctl ${isConfigFileMounted ? 'restart' : 'reload'} ${unit}`
   const state = stateDir === '' ? '' : `  State:     ${resolve(stateDir)}\n`
   context.print(`It is ready, and will start at boot.
   Settings:  ${settings}
@@ -119,13 +131,13 @@ const installServer = installCommand({
   summary: 'Install a node as a systemd service',
   description:
     'Creates a user and a unit, copies this program to /usr/local/bin/piko, starts the node ' +
-      'and waits until it is ready. The configuration and state stay where they are. Run it ' +
-      'again to upgrade. Requires root.',
+    'and waits until it is ready. The configuration and state stay where they are. Run it ' +
+    'again to upgrade. Requires root.',
   examples: [
     'piko install server --config.path piko/server.yaml',
     'piko install server --config.path piko/server.yaml --dry-run',
   ],
-  own: section({ dryRun }),
+  flags: section({ dryRun }),
   root: serverConfig,
   read: readServer,
 })
@@ -136,14 +148,14 @@ const installAgent = installCommand({
   summary: 'Install an agent as a systemd service',
   description:
     'Accepts the arguments and flags of "piko agent". Creates a user and a unit, copies this ' +
-      'program to /usr/local/bin/piko, starts the agent and waits for its tunnels. Secrets ' +
-      'from flags and variables, and files named by flags, are copied to a directory that only ' +
-      'the service can read. Run it again to upgrade. Requires root.',
+    'program to /usr/local/bin/piko, starts the agent and waits for its tunnels. Secrets ' +
+    'from flags and variables, and files named by flags, are copied to a directory that only ' +
+    'the service can read. Run it again to upgrade. Requires root.',
   examples: [
     'piko install agent http pump-17 8080 --join-key-file key',
     'piko install agent --config.path agent.yaml --name shop',
   ],
-  own: section({
+  flags: section({
     name: text({
       ifEmpty: 'refused',
       basic: true,
@@ -160,36 +172,36 @@ const installAgent = installCommand({
   read: readAgent,
 })
 
-function uninstall(names: ServiceNames, isDry: boolean, context: CommandContext): number {
-  if (!isDry) checkSystemd()
+function uninstall(names: ServiceNames, isDryRun: boolean, context: CommandContext): number {
+  if (!isDryRun) checkSystemd()
   const { steps } = uninstallPlan(names, machine)
-  if (!isDry) applySteps(steps)
-  const done = `Removed ${names.unit}. Its state, settings and user were kept.\n`
-  context.print(isDry ? stepsText(steps) : done)
+  if (!isDryRun) applySteps(steps)
+  const doneMessage = `Removed ${names.unit}. Its state, settings and user were kept.\n`
+  context.print(isDryRun ? formatSteps(steps) : doneMessage)
   return ExitCode.ok
 }
 
-const UNINSTALL_TEXT =
+const UNINSTALL_DESCRIPTION =
   'Stops the service and removes its unit and copied secrets. The state, configuration file, ' +
-    'user and /usr/local/bin/piko are kept. Requires root.'
+  'user and /usr/local/bin/piko are kept. Requires root.'
 
 const uninstallServer = definePlainCommand({
   words: ['uninstall', 'server'],
   arguments: '',
   summary: "Remove a node's systemd service, keeping its state",
-  description: UNINSTALL_TEXT,
+  description: UNINSTALL_DESCRIPTION,
   examples: ['piko uninstall server'],
-  own: section({ dryRun }),
-  run: async ({ own, context }) => uninstall(SERVER_NAMES, own.dryRun, context),
+  flags: section({ dryRun }),
+  run: async ({ flags, context }) => uninstall(SERVER_NAMES, flags.dryRun, context),
 })
 
 const uninstallAgent = definePlainCommand({
   words: ['uninstall', 'agent'],
   arguments: '',
   summary: "Remove an agent's systemd service, keeping its state",
-  description: UNINSTALL_TEXT,
+  description: UNINSTALL_DESCRIPTION,
   examples: ['piko uninstall agent', 'piko uninstall agent --name shop'],
-  own: section({
+  flags: section({
     name: text({
       ifEmpty: 'refused',
       basic: true,
@@ -197,12 +209,12 @@ const uninstallAgent = definePlainCommand({
     }),
     dryRun,
   }),
-  run: async ({ own, context }) =>
-    uninstall(agentNames(own.name || onlyAgent()), own.dryRun, context),
+  run: async ({ flags, context }) =>
+    uninstall(agentNames(flags.name || findOnlyAgent()), flags.dryRun, context),
 })
 
-function onlyAgent(): string {
-  const units = machine.list(UNIT_FOLDER)
+function findOnlyAgent(): string {
+  const units = machine.list(UNIT_DIR)
   const names = units.flatMap((unit) => /^piko-agent@(.+)\.service$/.exec(unit)?.[1] ?? [])
   if (names.length === 1) return names[0] as string
   throw new UsageError(

@@ -12,22 +12,22 @@ const keyGenerate = definePlainCommand({
   summary: 'Generate a token signing key',
   description:
     'Writes the private key to a file that only you can read, and prints the public key that ' +
-      'nodes use to verify tokens (auth.ecdsa_public_key_file, rsa_public_key_file or ' +
-      'jwks.endpoint). With HS256, the file is a shared secret that both signs and verifies ' +
-      '(auth.hmac_secret_key_file).',
+    'nodes use to verify tokens (auth.ecdsa_public_key_file, rsa_public_key_file or ' +
+    'jwks.endpoint). With HS256, the file is a shared secret that both signs and verifies ' +
+    '(auth.hmac_secret_key_file).',
   examples: [
     'piko key generate signing.pem > public.pem',
     'piko key generate signing.pem --algorithm EdDSA --output jwks > keys.json',
     'piko key generate secret.key --algorithm HS256',
   ],
-  own: section({
+  flags: section({
     algorithm: choice(['ES256', 'ES384', 'ES512', 'RS256', 'EdDSA', 'HS256'], {
       help: 'Signing algorithm.',
     }),
     output: choice(['pem', 'jwks'], { help: 'Format of the public key.' }),
   }),
-  async run({ own, positionals, context }) {
-    const { algorithm, output } = own
+  async run({ flags, positionals, context }) {
+    const { algorithm, output } = flags
     if (algorithm === 'EdDSA' && output === 'pem') {
       throw new UsageError('nodes only accept EdDSA keys in a key set: add --output jwks')
     }
@@ -36,7 +36,7 @@ const keyGenerate = definePlainCommand({
     }
     const keys = await import('../tokens/signing-key.ts')
     const text = keys.newSigningKey(algorithm)
-    writeNew(positionals[0] as string, text)
+    writeNewFile(positionals[0] as string, text)
     if (algorithm === 'HS256') return ExitCode.ok
     const key = await keys.readSigningKey(text)
     context.print(output === 'pem' ? keys.publicPem(key) : keys.publicKeySet(key))
@@ -45,7 +45,7 @@ const keyGenerate = definePlainCommand({
 })
 
 /** Never overwrites an existing file, which may hold the key for tokens still in use. */
-function writeNew(path: string, text: string): void {
+function writeNewFile(path: string, text: string): void {
   try {
     writeFileSync(path, text, { flag: 'wx', mode: 0o600 })
   } catch (error) {

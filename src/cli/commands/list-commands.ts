@@ -19,7 +19,7 @@ import { renderStatus } from '../status/status-output.ts'
 import type { TableRow } from '../status/text-table.ts'
 import type { MissingNode } from '../../server/rpc/gather.ts'
 
-interface ListCommandOptions<Item, Own extends Section> {
+interface ListCommandOptions<Item, Flags extends Section> {
   /**
    * The subcommand after `piko status`. Also the default for the API path and the list property.
    */
@@ -30,29 +30,29 @@ interface ListCommandOptions<Item, Own extends Section> {
   readonly summary: string
   readonly description: string
   readonly examples: readonly string[]
-  readonly own: Own
+  readonly flags: Flags
   readonly query?: (
-    own: Invocation<typeof apiConfig, Own>['own'],
+    flags: Invocation<typeof apiConfig, Flags>['flags'],
   ) => Readonly<Record<string, string>>
   readonly headings: readonly string[]
   readonly row: (item: Item) => TableRow
 }
 
 /** Defines a `piko status …` command that prints a cluster-wide list from the API. */
-export function listCommand<Item, Own extends Section>(
-  options: ListCommandOptions<Item, Own>,
+export function listCommand<Item, Flags extends Section>(
+  options: ListCommandOptions<Item, Flags>,
 ): Command {
-  const { word, path = word, list = word, query, headings, row, ...texts } = options
+  const { word, path = word, list = word, query, headings, row, ...helpInfo } = options
   return defineCommand({
     arguments: '',
-    ...texts,
+    ...helpInfo,
     words: ['status', word],
     root: apiConfig,
-    async run({ config, own, positionals, context }) {
-      const { items, missing } = await readList(config, {
+    async run({ config, flags, positionals, context }) {
+      const { items, missing } = await fetchList(config, {
         list,
         path: typeof path === 'string' ? path : path(positionals),
-        query: query?.(own) ?? {},
+        query: query?.(flags) ?? {},
       })
       for (const [id, error] of missing) context.warn(`node ${id} is missing: ${error}\n`)
       const document = { value: { [list]: items }, headings, rows: (items as Item[]).map(row) }
@@ -62,23 +62,28 @@ export function listCommand<Item, Own extends Section>(
   })
 }
 
-interface ListQuestion {
+interface ListRequest {
   readonly list: string
   readonly path: string
   readonly query: Readonly<Record<string, string>>
 }
 
 /** Fetches all pages of a list, and collects the nodes that failed to contribute to it. */
-async function readList(config: ApiConfig, { list, path, query }: ListQuestion) {
+async function fetchList(config: ApiConfig, { list, path, query }: ListRequest) {
   const items: unknown[] = []
   const missing = new Map<string, string>()
   let cursor: string | undefined
   do {
-    const call = { what: `get ${list}`, method: 'GET', path, query: { ...query, cursor } } as const
+    const call = {
+      operation: `get ${list}`,
+      method: 'GET',
+      path,
+      query: { ...query, cursor },
+    } as const
     const page = (await callApi(config, call)) as Readonly<Record<string, unknown>>
     items.push(...(page[list] as unknown[]))
-    const silent = (page['missing_nodes'] ?? []) as readonly MissingNode[]
-    for (const { id, error } of silent) missing.set(id, error)
+    const missingNodes = (page['missing_nodes'] ?? []) as readonly MissingNode[]
+    for (const { id, error } of missingNodes) missing.set(id, error)
     cursor = page['next'] as string | undefined
   } while (cursor !== undefined)
   return { items, missing }
@@ -87,7 +92,10 @@ async function readList(config: ApiConfig, { list, path, query }: ListQuestion) 
 const PAGE = { limit: '1000' }
 
 const search = {
-  search: text({ ifEmpty: 'harmless', help: 'Show only entries containing this text (case-insensitive).' }),
+  search: text({
+    ifEmpty: 'harmless',
+    help: 'Show only entries containing this text (case-insensitive).',
+  }),
   tenant: text({ ifEmpty: 'harmless', help: 'Filter by tenant.' }),
   node: text({ ifEmpty: 'harmless', help: 'Show only entries with a tunnel to this node.' }),
 }
@@ -97,10 +105,10 @@ const problems = listCommand({
   summary: "Show the nodes' current problems",
   description:
     'Lists the problems that nodes report, such as a full disk, each with a suggested fix. ' +
-      'Nodes that could not be queried are listed on standard error. For an exit code that ' +
-      'reflects problems, use "piko server doctor".',
+    'Nodes that could not be queried are listed on standard error. For an exit code that ' +
+    'reflects problems, use "piko server doctor".',
   examples: ['piko status problems', 'piko status problems --output table'],
-  own: section({}),
+  flags: section({}),
   headings: ['NODE', 'CODE', 'SINCE', 'PROBLEM', 'REMEDY'],
   row: (problem: ProblemDocument) => [
     problem.node_id,
@@ -116,12 +124,12 @@ const endpoints = listCommand({
   summary: "List the cluster's endpoints",
   description:
     'Lists the endpoints of all nodes, with their tunnel count and when they came online. ' +
-      'With --state gone, lists endpoints that no longer have a tunnel.',
+    'With --state gone, lists endpoints that no longer have a tunnel.',
   examples: [
     'piko status endpoints --output table',
     'piko status endpoints --state gone --search device-',
   ],
-  own: section({
+  flags: section({
     ...search,
     state: choice(['online', 'gone', 'all'], { help: 'Show only endpoints in this state.' }),
   }),
@@ -148,12 +156,12 @@ const tunnels = listCommand({
   summary: "List the cluster's tunnels and their agents",
   description:
     "Lists the tunnels of all nodes, with each agent's name, version and address. --search " +
-      'matches names, addresses, endpoints and labels (region=eu).',
+    'matches names, addresses, endpoints and labels (region=eu).',
   examples: [
     'piko status tunnels --output table',
     'piko status tunnels --endpoint orders --search region=eu',
   ],
-  own: section({
+  flags: section({
     endpoint: text({ ifEmpty: 'harmless', help: "Show only this endpoint's tunnels." }),
     ...search,
   }),
@@ -193,13 +201,13 @@ const agents = listCommand({
   summary: "List the cluster's agents, including offline ones",
   description:
     'Lists enrolled agents, and agents with ordinary tokens under the name they announce. ' +
-      '--search matches names, versions, platforms, addresses, labels (region=eu) and ' +
-      'endpoints.',
+    '--search matches names, versions, platforms, addresses, labels (region=eu) and ' +
+    'endpoints.',
   examples: [
     'piko status agents --output table',
     'piko status agents --state gone --search fleet=pumps',
   ],
-  own: section({
+  flags: section({
     search: search.search,
     tenant: search.tenant,
     state: choice(['all', 'online', 'gone', 'pending', 'removed'], {
@@ -238,7 +246,7 @@ const blocks = listCommand({
   summary: 'List blocked endpoints',
   description: 'Lists the endpoints blocked by "piko admin block", and when each block expires.',
   examples: ['piko status blocks --output table'],
-  own: section({}),
+  flags: section({}),
   headings: ['ENDPOINT', 'TENANT', 'SINCE', 'UNTIL', 'REASON'],
   row: (block: BlockDocument) => [
     block.endpoint_id,
@@ -254,7 +262,7 @@ const captures = listCommand({
   summary: 'List running and recent captures',
   description: 'Lists the captures started by "piko admin capture" in the last hour.',
   examples: ['piko status captures --output table'],
-  own: section({}),
+  flags: section({}),
   headings: ['ENDPOINT', 'TENANT', 'RUNNING', 'SINCE', 'UNTIL'],
   row: (capture: CaptureDocument) => [
     capture.endpoint_id,
@@ -273,12 +281,12 @@ const capture = listCommand({
   summary: 'Show the requests recorded by a capture',
   description:
     'Shows the requests that "piko admin capture" recorded for an endpoint. JSON and YAML ' +
-      'output also include the headers, and any recorded bodies.',
+    'output also include the headers, and any recorded bodies.',
   examples: [
     'piko status capture orders --output table',
     'piko status capture orders --output json',
   ],
-  own: section({ tenant: text({ ifEmpty: 'harmless', help: 'Tenant of the endpoint.' }) }),
+  flags: section({ tenant: text({ ifEmpty: 'harmless', help: 'Tenant of the endpoint.' }) }),
   query: ({ tenant }) => ({ tenant }),
   headings: ['TIME', 'NODE', 'CLIENT', 'REQUEST', 'STATUS', 'MS', 'REASON'],
   row: (request: CapturedRequestDocument) => [
@@ -298,7 +306,7 @@ const revocations = listCommand({
   summary: 'List token revocations',
   description: 'Lists the revocations created by "piko admin revoke".',
   examples: ['piko status revocations --output table'],
-  own: section({}),
+  flags: section({}),
   headings: ['ID', 'SINCE', 'EXPIRES'],
   row: ({ id, since, expires_at: expiresAt }: RevocationDocument) => [id, since, expiresAt ?? ''],
 })
@@ -308,7 +316,7 @@ const certificates = listCommand({
   summary: 'List automatic certificates and their order status',
   description: "Lists each name with its state, its next order attempt and the CA's last error.",
   examples: ['piko status certificates --output table'],
-  own: section({}),
+  flags: section({}),
   headings: ['NAME', 'STATE', 'EXPIRES', 'NEXT ATTEMPT', 'LAST ERROR'],
   row: ({ name, state, expires, revoked, ...order }: CertificateDocument) => [
     name,

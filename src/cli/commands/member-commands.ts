@@ -12,12 +12,12 @@ const list = defineCommand({
   summary: 'List the nodes that count toward quorum',
   description:
     'Without state_url, enrolling, approving and clearing agents requires a quorum: a ' +
-      'majority of these nodes, or exactly half if that includes the first one.',
+    'majority of these nodes, or exactly half if that includes the first one.',
   examples: ['piko status members --output table'],
   root: apiConfig,
-  own: NO_FLAGS,
+  flags: NO_FLAGS,
   async run({ config, context }) {
-    const call = { what: 'read the members', method: 'GET', path: 'members' } as const
+    const call = { operation: 'read the members', method: 'GET', path: 'members' } as const
     const value = (await callApi(config, call)) as MembersDocument
     const rows = value.members.map(({ id, present }) => [id, present ? 'yes' : 'no'])
     context.print(renderStatus({ value, headings: ['NODE', 'PRESENT'], rows }, config.output))
@@ -32,11 +32,11 @@ const forget = adminCommand({
   summary: 'Remove permanently lost nodes from the quorum',
   description:
     'The nodes that respond become the only members, so they can enroll agents again. Make ' +
-      'sure that the nodes absent in "piko status members" are not running: if they are only ' +
-      'partitioned, both sides will enroll agents and may assign the same name twice.',
+    'sure that the nodes absent in "piko status members" are not running: if they are only ' +
+    'partitioned, both sides will enroll agents and may assign the same name twice.',
   examples: ['piko admin forget-members'],
-  own: NO_FLAGS,
-  call: () => ({ what: 'forget the absent members', method: 'POST', path: 'members/forget' }),
+  flags: NO_FLAGS,
+  call: () => ({ operation: 'forget the absent members', method: 'POST', path: 'members/forget' }),
 })
 
 export const COMMANDS: readonly Command[] = [list, forget]

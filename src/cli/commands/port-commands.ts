@@ -1,7 +1,7 @@
 import { flag } from '../../config/schema/number-fields.ts'
 import { section } from '../../config/schema/section.ts'
 import { text } from '../../config/schema/text-fields.ts'
-import { networks } from '../../net/limits/settings.ts'
+import { cidrList } from '../../net/limits/settings.ts'
 import type { PortDocument } from '../../server/features/ports/port-operations.ts'
 import type { Command } from '../command.ts'
 import { adminCommand } from './admin-commands.ts'
@@ -12,11 +12,11 @@ const list = listCommand({
   summary: 'List the TCP ports that forward to endpoints',
   description: 'Lists the open ports in the port range, and the fixed ports of the queried node.',
   examples: ['piko status ports --output table'],
-  own: section({
+  flags: section({
     endpoint: text({ ifEmpty: 'harmless', help: 'Filter by endpoint.' }),
     tenant: text({ ifEmpty: 'harmless', help: 'Filter by tenant.' }),
   }),
-  query: (own) => own,
+  query: (flags) => flags,
   headings: ['PORT', 'ENDPOINT', 'TENANT', 'FROM', 'UNTIL', 'SOURCE', 'CAUSE'],
   row: (port: PortDocument) => [
     String(port.port),
@@ -35,28 +35,32 @@ const open = adminCommand({
   summary: 'Open a TCP port for an endpoint, for clients such as ssh',
   description:
     'All nodes listen on a port from proxy.tcp_port_range, and the command prints its host ' +
-      'and number. Clients on this port send no token, so if the endpoint requires one, ' +
-      'specify who may connect with --networks or --public.',
+    'and number. Clients on this port send no token, so if the endpoint requires one, ' +
+    'specify who may connect with --networks or --public.',
   examples: ['piko admin port open pump-17--ssh --for 1h --networks 203.0.113.0/24'],
-  own: section({
+  flags: section({
     for: text({
       ifEmpty: 'refused',
-      help: 'How long the port stays open, such as 1h; at most a year. By default, until it is ' +
+      help:
+        'How long the port stays open, such as 1h; at most a year. By default, until it is ' +
         'closed.',
     }),
-    networks: networks({ ifEmpty: 'refused', help: 'IP addresses or CIDR ranges that may connect.' }),
+    networks: cidrList({
+      ifEmpty: 'refused',
+      help: 'IP addresses or CIDR ranges that may connect.',
+    }),
     public: flag({ help: 'Allow anyone to connect.' }),
     tenant: text({ ifEmpty: 'refused', help: 'Tenant of the endpoint.' }),
   }),
-  call: ({ positionals: [id = ''], own }) => ({
-    what: `open a port for ${JSON.stringify(id)}`,
+  call: ({ positionals: [id = ''], flags }) => ({
+    operation: `open a port for ${JSON.stringify(id)}`,
     method: 'POST',
     path: `endpoints/${encodeURIComponent(id)}/ports`,
-    query: { tenant: own.tenant },
+    query: { tenant: flags.tenant },
     body: {
-      ...(own.for !== '' && { for: own.for }),
-      ...(own.networks.length > 0 && { networks: own.networks }),
-      public: own.public,
+      ...(flags.for !== '' && { for: flags.for }),
+      ...(flags.networks.length > 0 && { networks: flags.networks }),
+      public: flags.public,
     },
   }),
 })
@@ -67,9 +71,9 @@ const close = adminCommand({
   summary: 'Close a TCP port',
   description: "Closes the port's connections. Its number is not reused for an hour.",
   examples: ['piko admin port close 20417'],
-  own: section({}),
+  flags: section({}),
   call: ({ positionals: [port = ''] }) => ({
-    what: `close port ${JSON.stringify(port)}`,
+    operation: `close port ${JSON.stringify(port)}`,
     method: 'DELETE',
     path: `ports/${encodeURIComponent(port)}`,
   }),

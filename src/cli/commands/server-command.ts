@@ -1,5 +1,5 @@
 import { serverConfig } from '../../server/settings.ts'
-import { workerCount } from '../../workers/worker-count.ts'
+import { resolveWorkerCount } from '../../workers/worker-count.ts'
 import { type Command, defineCommand } from '../command.ts'
 import { runProgram } from '../run-program.ts'
 import { workerProgram } from '../run-worker.ts'
@@ -10,7 +10,7 @@ const serverCommand = defineCommand({
   summary: 'Run a Piko node',
   description:
     'Runs a node. Clients use its proxy port, agents and SDK programs its upstream port, and ' +
-      'operators its admin port. SIGTERM and Ctrl-C trigger a graceful shutdown.',
+    'operators its admin port. SIGTERM and Ctrl-C trigger a graceful shutdown.',
   examples: [
     'piko server',
     'piko server --config.path /etc/piko/server.yaml --config.expand-env',
@@ -18,20 +18,20 @@ const serverCommand = defineCommand({
   ],
   root: serverConfig,
   async run({ config, source, context }) {
-    const count = workerCount(config.workers)
+    const count = resolveWorkerCount(config.workers)
     return runProgram({
       context,
       config,
       source,
       read: (changed) => changed,
-      async create(settled, logger) {
+      async create(resolvedConfig, logger) {
         const { Server } = await import('../../server/server.ts')
         const { valueSources } = source
-        if (count === 1) return new Server(settled, logger, { valueSources })
+        if (count === 1) return new Server(resolvedConfig, logger, { valueSources })
         const { WorkerPool } = await import('../../server/workers/worker-pool.ts')
         const program = workerProgram('server', count)
         const pool = new WorkerPool({ count, program, logger: logger.child('workers') })
-        return new Server(settled, logger, { valueSources, pool })
+        return new Server(resolvedConfig, logger, { valueSources, pool })
       },
     })
   },

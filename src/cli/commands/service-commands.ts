@@ -3,7 +3,7 @@ import { path } from '../../config/schema/file-fields.ts'
 import { flag } from '../../config/schema/number-fields.ts'
 import { section } from '../../config/schema/section.ts'
 import { choice, text } from '../../config/schema/text-fields.ts'
-import { readAuthorities } from '../../net/tls/pem-files.ts'
+import { readCaBundle } from '../../net/tls/pem-files.ts'
 import type { ServiceDocument } from '../../server/features/services/service-operations.ts'
 import { describeError } from '../../std/errors.ts'
 import type { Command } from '../command.ts'
@@ -18,11 +18,11 @@ const list = listCommand({
   summary: 'List network services',
   description: 'A network service is online while an agent in its network can reach its target.',
   examples: ['piko status services --via site-a --output table'],
-  own: section({
+  flags: section({
     via: text({ ifEmpty: 'harmless', help: 'Filter by network.' }),
     tenant: text({ ifEmpty: 'harmless', help: 'Filter by tenant.' }),
   }),
-  query: (own) => ({ limit: '1000', ...own }),
+  query: (flags) => ({ limit: '1000', ...flags }),
   headings: ['SERVICE', 'TENANT', 'STATE', 'VIA', 'TARGET', 'PROTOCOL', 'CAUSE'],
   row: ({ id, tenant_id: tenantId, state, via, target, protocol, cause }: ServiceDocument) => [
     id,
@@ -41,13 +41,13 @@ const create = adminCommand({
   summary: "Expose a target in an agent's network as an endpoint",
   description:
     "The endpoint has domains, access rules and metrics like any other. The network's agent " +
-      '(piko agent network) must allow the target.',
+    '(piko agent network) must allow the target.',
   examples: [
     'piko admin service create acme-db --via site-a --target 10.0.0.7:5432 --protocol tcp',
     'piko admin service create acme-wiki --via site-a --target wiki.corp.example:80',
     'piko admin service create acme-api --via site-a --target api.corp:443 --protocol https',
   ],
-  own: section({
+  flags: section({
     via: text({ help: 'Endpoint of the network agent.', required: true }),
     target: text({ help: `Address that the agent connects to: ${TARGET_FORMS}.`, required: true }),
     protocol: choice(['http', 'https', 'tcp'], {
@@ -59,7 +59,7 @@ const create = adminCommand({
       allowed: 'preserve, rewrite, or a host such as app.internal:8080',
       help:
         "Host header sent to the target. preserve: the client's Host (default for http). " +
-          'rewrite: the server name or the target (default for https).',
+        'rewrite: the server name or the target (default for https).',
     }),
     serverName: text({
       ifEmpty: 'refused',
@@ -75,8 +75,8 @@ const create = adminCommand({
     tenant,
     replace: flag({ help: 'Replace an existing network service with the same name.' }),
   }),
-  call: ({ positionals: [id = ''], own }) => {
-    const { via, target, protocol, host, serverName, rootCas } = own
+  call: ({ positionals: [id = ''], flags }) => {
+    const { via, target, protocol, host, serverName, rootCas } = flags
     // Omit unset properties, because older nodes reject unknown ones.
     const settings = {
       via,
@@ -84,14 +84,14 @@ const create = adminCommand({
       protocol,
       ...(host !== '' && { host }),
       ...(serverName !== '' && { server_name: serverName }),
-      ...(rootCas !== '' && { root_cas: authoritiesOf(rootCas) }),
-      ...(own.insecureSkipVerify && { insecure_skip_verify: true }),
+      ...(rootCas !== '' && { root_cas: readCaFile(rootCas) }),
+      ...(flags.insecureSkipVerify && { insecure_skip_verify: true }),
     }
     return {
-      what: `create service ${JSON.stringify(id)}`,
-      query: { tenant: own.tenant },
-      ...(own.replace
-        ? { method: 'PUT', path: pathOf(id), body: settings }
+      operation: `create service ${JSON.stringify(id)}`,
+      query: { tenant: flags.tenant },
+      ...(flags.replace
+        ? { method: 'PUT', path: servicePath(id), body: settings }
         : { method: 'POST', path: 'services', body: { id, ...settings } }),
     }
   },
@@ -103,25 +103,25 @@ const remove = adminCommand({
   summary: 'Delete a network service',
   description: 'Its open connections are closed.',
   examples: ['piko admin service delete acme-db'],
-  own: section({ tenant }),
-  call: ({ positionals: [id = ''], own }) => ({
-    what: `delete service ${JSON.stringify(id)}`,
+  flags: section({ tenant }),
+  call: ({ positionals: [id = ''], flags }) => ({
+    operation: `delete service ${JSON.stringify(id)}`,
     method: 'DELETE',
-    path: pathOf(id),
-    query: own,
+    path: servicePath(id),
+    query: flags,
   }),
 })
 
 export const COMMANDS: readonly Command[] = [list, create, remove]
 
-function authoritiesOf(file: string): string {
+function readCaFile(file: string): string {
   try {
-    return readAuthorities(file, 'root_cas').toString()
+    return readCaBundle(file, 'root_cas').toString()
   } catch (error) {
     throw new UsageError(describeError(error))
   }
 }
 
-function pathOf(id: string): string {
+function servicePath(id: string): string {
   return `services/${encodeURIComponent(id)}`
 }

@@ -3,7 +3,7 @@ import { section } from '../../config/schema/section.ts'
 import { defineCommand } from '../command.ts'
 import type { Command, Invocation } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
-import { StatusError, askStatus } from '../status/admin-client.ts'
+import { StatusError, fetchStatus } from '../status/admin-client.ts'
 import { endpointDetail, nodeFilter, statusConfig } from '../status/settings.ts'
 import type { StatusConfig } from '../status/settings.ts'
 import {
@@ -28,29 +28,31 @@ import type { StatusDocument } from '../status/status-output.ts'
 
 const NO_FLAGS = section({})
 
-interface StatusCommandOptions<Own extends Section> {
+interface StatusCommandOptions<Flags extends Section> {
   /** The words after `piko status`. */
   readonly words: readonly [string, string]
   readonly arguments: string
   readonly summary: string
   readonly description: string
   readonly examples: readonly string[]
-  readonly own: Own
-  readonly ask: (invocation: Invocation<typeof statusConfig, Own>) => Promise<StatusDocument>
+  readonly flags: Flags
+  readonly fetchDocument: (
+    invocation: Invocation<typeof statusConfig, Flags>,
+  ) => Promise<StatusDocument>
 }
 
 /**
  * Defines a `piko status …` command with the alias `piko server status …`, its name in the Go Piko.
  */
-function statusCommand<Own extends Section>(options: StatusCommandOptions<Own>): Command {
-  const { ask, words, ...texts } = options
+function statusCommand<Flags extends Section>(options: StatusCommandOptions<Flags>): Command {
+  const { fetchDocument, words, ...helpInfo } = options
   return defineCommand({
-    ...texts,
+    ...helpInfo,
     words: ['status', ...words],
     aliases: [['server', 'status', ...words]],
     root: statusConfig,
     async run(invocation) {
-      const document = await ask(invocation)
+      const document = await fetchDocument(invocation)
       invocation.context.print(renderStatus(document, invocation.config.output))
       return ExitCode.ok
     },
@@ -63,17 +65,17 @@ const clusterNodes = statusCommand({
   summary: 'Show the nodes of the cluster',
   description:
     'Shows every node known to the queried node, with its endpoint and upstream counts. A ' +
-      "node's status is active, unreachable (not responding) or left (shut down). Unreachable " +
-      'and left nodes are removed from the list after a minute.',
+    "node's status is active, unreachable (not responding) or left (shut down). Unreachable " +
+    'and left nodes are removed from the list after a minute.',
   examples: [
     'piko status cluster nodes --output table',
     'piko status cluster nodes --status unreachable',
     'piko status cluster nodes --server.url http://10.0.0.1:8002 --forward n2',
   ],
-  own: nodeFilter,
-  async ask({ config, own }) {
-    const nodes = await askStatus(config, { what: 'cluster nodes', path: 'cluster/nodes' })
-    return clusterNodesDocument(nodes as ClusterNodeSummary[], own.status)
+  flags: nodeFilter,
+  async fetchDocument({ config, flags }) {
+    const nodes = await fetchStatus(config, { operation: 'cluster nodes', path: 'cluster/nodes' })
+    return clusterNodesDocument(nodes as ClusterNodeSummary[], flags.status)
   },
 })
 
@@ -85,11 +87,11 @@ const clusterNode = statusCommand({
     'Shows what the queried node knows about a node: addresses, status, and the number of ' +
     'upstreams of each endpoint. The id "local" means the queried node.',
   examples: ['piko status cluster node local', 'piko status cluster node n2 --output json'],
-  own: NO_FLAGS,
-  async ask({ config, positionals }) {
+  flags: NO_FLAGS,
+  async fetchDocument({ config, positionals }) {
     const id = positionals[0] as string
-    const node = await askStatus(config, {
-      what: 'cluster node',
+    const node = await fetchStatus(config, {
+      operation: 'cluster node',
       path: `cluster/nodes/${encodeURIComponent(id)}`,
       notFound: `no node ${JSON.stringify(id)} is known`,
     })
@@ -103,9 +105,9 @@ const gossipNodes = statusCommand({
   summary: 'Show the gossip state of all nodes',
   description: 'Shows every node with its gossip address and the version of its state.',
   examples: ['piko status gossip nodes --output table'],
-  own: NO_FLAGS,
-  async ask({ config }) {
-    const nodes = await askStatus(config, { what: 'gossip nodes', path: 'gossip/nodes' })
+  flags: NO_FLAGS,
+  async fetchDocument({ config }) {
+    const nodes = await fetchStatus(config, { operation: 'gossip nodes', path: 'gossip/nodes' })
     return gossipNodesDocument(nodes as GossipNodeStatus[])
   },
 })
@@ -114,14 +116,13 @@ const gossipNode = statusCommand({
   words: ['gossip', 'node'],
   arguments: '<id>',
   summary: 'Show the gossip entries of a node',
-  description:
-    "Shows the queried node's copy of one node's gossip entries, including tombstones.",
+  description: "Shows the queried node's copy of one node's gossip entries, including tombstones.",
   examples: ['piko status gossip node n2', 'piko status gossip node n2 --forward n3'],
-  own: NO_FLAGS,
-  async ask({ config, positionals }) {
+  flags: NO_FLAGS,
+  async fetchDocument({ config, positionals }) {
     const id = positionals[0] as string
-    const node = await askStatus(config, {
-      what: 'gossip node',
+    const node = await fetchStatus(config, {
+      operation: 'gossip node',
       path: `gossip/nodes/${encodeURIComponent(id)}`,
       notFound: `no node ${JSON.stringify(id)} is known`,
     })
@@ -141,12 +142,12 @@ const upstreamEndpoints = statusCommand({
     'piko status upstream endpoints --verbose --output table',
     'piko status upstream endpoints --forward n2',
   ],
-  own: endpointDetail,
-  async ask({ config, own }) {
-    const question = { what: 'upstream endpoints', path: 'upstream/endpoints' }
-    return own.verbose
-      ? upstreamsDocument(await askUpstreams(config, question.what))
-      : endpointsDocument((await askStatus(config, question)) as EndpointCounts)
+  flags: endpointDetail,
+  async fetchDocument({ config, flags }) {
+    const request = { operation: 'upstream endpoints', path: 'upstream/endpoints' }
+    return flags.verbose
+      ? upstreamsDocument(await fetchUpstreams(config, request.operation))
+      : endpointsDocument((await fetchStatus(config, request)) as EndpointCounts)
   },
 })
 
@@ -158,22 +159,22 @@ const proxyEndpoints = statusCommand({
     'Shows the endpoints with upstreams connected to the queried node, and the address of each ' +
     'upstream. "upstream endpoints" shows the number of upstreams.',
   examples: ['piko status proxy endpoints', 'piko status proxy endpoints --forward n2'],
-  own: endpointDetail,
-  async ask({ config, own }) {
-    const upstreams = await askUpstreams(config, 'proxy endpoints')
-    if (!own.verbose) return proxyEndpointsDocument(upstreams)
+  flags: endpointDetail,
+  async fetchDocument({ config, flags }) {
+    const upstreams = await fetchUpstreams(config, 'proxy endpoints')
+    if (!flags.verbose) return proxyEndpointsDocument(upstreams)
     const document = upstreamsDocument(upstreams)
     return { ...document, value: { endpoints: document.value } }
   },
 })
 
 /** Fetches the upstreams of every endpoint. The Go Piko and older nodes only report counts. */
-async function askUpstreams(config: StatusConfig, what: string): Promise<EndpointUpstreams> {
-  const status = await askStatus(config, { what, path: 'upstream/endpoints?verbose' })
+async function fetchUpstreams(config: StatusConfig, operation: string): Promise<EndpointUpstreams> {
+  const status = await fetchStatus(config, { operation, path: 'upstream/endpoints?verbose' })
   const upstreams = status as EndpointUpstreams
   if (Object.values(upstreams).every(Array.isArray)) return upstreams
-  const advice = 'piko status upstream endpoints shows their number'
-  throw new StatusError(what, `this node does not report the addresses of upstreams; ${advice}`)
+  const hint = 'piko status upstream endpoints shows their number'
+  throw new StatusError(operation, `this node does not report the addresses of upstreams; ${hint}`)
 }
 
 export const COMMANDS: readonly Command[] = [

@@ -15,11 +15,11 @@ const testClusterCommand = defineCommand({
   summary: 'Run a local cluster for experiments',
   description:
     'Starts several nodes as separate processes on free ports, and a load balancer on the ' +
-      'default ports that sends each connection to the next ready node. Agents, clients and ' +
-      'status commands use the balancer like a single node. To see how the cluster handles a ' +
-      'failure, kill a node using the process id shown. Ctrl-C stops all nodes. SIGHUP reloads ' +
-      'the --config.path file and starts or stops nodes to match its node count; without a ' +
-      'file, SIGHUP stops the cluster.',
+    'default ports that sends each connection to the next ready node. Agents, clients and ' +
+    'status commands use the balancer like a single node. To see how the cluster handles a ' +
+    'failure, kill a node using the process id shown. Ctrl-C stops all nodes. SIGHUP reloads ' +
+    'the --config.path file and starts or stops nodes to match its node count; without a ' +
+    'file, SIGHUP stops the cluster.',
   examples: [
     'piko test cluster',
     'piko agent http my-endpoint 3000              # in another terminal, as with one node',
@@ -29,12 +29,14 @@ const testClusterCommand = defineCommand({
   ],
   root: testClusterConfig,
   async run({ config, context, source }) {
-    const reloads = source.files.length > 0
-    const stopping = stopSignal(['SIGINT', 'SIGTERM', ...(reloads ? [] : (['SIGHUP'] as const))])
-    const say = (line: string): void => context.print(`${line}\n`)
-    const cluster = new TestCluster(config, thisProgram(), say)
+    const canReload = source.files.length > 0
+    const stopping = stopSignal(['SIGINT', 'SIGTERM', ...(canReload ? [] : (['SIGHUP'] as const))])
+    const printLine = (line: string): void => context.print(`${line}\n`)
+    const cluster = new TestCluster(config, getOwnCommand(), printLine)
     try {
-      const started = cluster.start().then((addresses) => say(summaryOf(config.nodes, addresses)))
+      const started = cluster
+        .start()
+        .then((addresses) => printLine(formatSummary(config.nodes, addresses)))
       // Reloads run one at a time, starting once all nodes are up.
       const queue = new SerialQueue()
       void queue.run(async () => started.catch(() => {}))
@@ -42,13 +44,13 @@ const testClusterCommand = defineCommand({
         try {
           await cluster.reload(source.load().config)
         } catch (error) {
-          say(`not reloaded: ${describeError(error)}`)
+          printLine(`not reloaded: ${describeError(error)}`)
         }
       }
-      if (reloads) process.on('SIGHUP', () => void queue.run(reload))
-      const end = await Promise.race([stopping, started.then(async () => cluster.failed)])
-      if (end instanceof Error) throw end
-      say('Stopping.')
+      if (canReload) process.on('SIGHUP', () => void queue.run(reload))
+      const outcome = await Promise.race([stopping, started.then(async () => cluster.failed)])
+      if (outcome instanceof Error) throw outcome
+      printLine('Stopping.')
       return ExitCode.ok
     } finally {
       await cluster.shutdown()
@@ -57,13 +59,13 @@ const testClusterCommand = defineCommand({
 })
 
 /** Returns the command that started this program. */
-function thisProgram(): readonly [string, ...string[]] {
+function getOwnCommand(): readonly [string, ...string[]] {
   // A standalone executable embeds the program, so there is no script argument.
   if (isSea()) return [process.execPath]
   return [process.execPath, ...process.execArgv, process.argv[1] as string]
 }
 
-function summaryOf(nodeCount: number, addresses: BalancedAddresses): string {
+function formatSummary(nodeCount: number, addresses: BalancedAddresses): string {
   const rows = Object.entries(addresses).map(([name, address]) => {
     return `  ${name.padEnd(10)}http://${formatHostPort(address)}`
   })

@@ -19,7 +19,7 @@ async function piko(...argv: string[]) {
     env: {},
     print: (text) => void (stdout += text),
     warn: (text) => void (stderr += text),
-    rename: (title) => void titles.push(title),
+    setTitle: (title) => void titles.push(title),
   })
   return { code, stdout, stderr, titles }
 }
@@ -37,7 +37,7 @@ async function verdict(token: string, keys: readonly VerificationKey[], audience
     issuer: '',
     requireEndpoints: false,
     logger: new RecordingLogger(),
-    verified: () => {},
+    onVerified: () => {},
   })
   return verifier.verify(token, '192.0.2.1')
 }
@@ -111,7 +111,9 @@ test('a key file is never overwritten, and usage errors are explained', async ()
   const stderr = async (...argv: string[]) => (await piko(...argv)).stderr
   await piko('key', 'generate', file('k'))
   const before = readFileSync(file('k'), 'utf8')
-  expect(await stderr('key', 'generate', file('k'))).toContain('exists, and is not replaced')
+  expect(await stderr('key', 'generate', file('k'))).toContain(
+    'already exists and will not be overwritten',
+  )
   expect(readFileSync(file('k'), 'utf8')).toBe(before)
   expect(await stderr('key', 'generate', file('e'), '--algorithm=EdDSA')).toContain('--output jwks')
   expect(await stderr('token', 'create')).toContain('a key is missing: give --key-file')

@@ -6,7 +6,7 @@ import { readValueFile } from '../../config/schema/secret-file.ts'
 import { type ConfigOf, list, section } from '../../config/schema/section.ts'
 import { choice, secret, text } from '../../config/schema/text-fields.ts'
 import { allowList } from '../../net/limits/allow-settings.ts'
-import { bareToken } from '../../std/key-text.ts'
+import { normalizeToken } from '../../std/key-text.ts'
 import { definePlainCommand } from '../command.ts'
 import type { Command } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
@@ -44,7 +44,9 @@ const tokenFlags = section({
   }),
   link: text({
     ifEmpty: 'refused',
-    help: 'URL of the single endpoint in --connect. Prints a share link that opens it in a browser.',
+    help:
+      'URL of the single endpoint in --connect. Prints a ' +
+      'share link that opens it in a browser.',
   }),
   hosts: list({ ifEmpty: 'harmless', help: 'Hosts that listeners with this token may claim.' }),
   targets: allowList({
@@ -67,33 +69,33 @@ const tokenCreate = definePlainCommand({
   summary: 'Create a token for an agent, a client or an operator',
   description:
     'Signs a token with your key and prints it. Create the key with "piko key generate". ' +
-      'Without --endpoints, --listen, --connect or --admin, the token allows all endpoints.',
+    'Without --endpoints, --listen, --connect or --admin, the token allows all endpoints.',
   examples: [
     'piko token create --key-file signing.pem --sub device-17 --endpoints orders',
     'piko token create --key-file admin.key --admin read --expires-in 1h',
     'piko token create --key-file signing.pem --connect shop --link https://shop.piko.example.com/',
   ],
-  own: tokenFlags,
-  async run({ own, context }) {
-    if (!own.key.isSet) {
+  flags: tokenFlags,
+  async run({ flags, context }) {
+    if (!flags.key.isSet) {
       throw new UsageError('a key is missing: give --key-file; "piko key generate" creates one')
     }
     const { readSigningKey, signToken } = await import('../tokens/signing-key.ts')
-    const key = await readSigningKey(own.key.reveal())
-    const claims = claimsOf(own, Date.now())
-    if (own.link === '') context.print(`${await signToken(claims, key)}\n`)
+    const key = await readSigningKey(flags.key.reveal())
+    const claims = buildClaims(flags, Date.now())
+    if (flags.link === '') context.print(`${await signToken(claims, key)}\n`)
     else {
-      const url = linkUrl(own.link)
-      context.print(`${withToken(url, await signToken(asLink(claims, own, url), key))}\n`)
+      const url = parseLinkUrl(flags.link)
+      context.print(`${withToken(url, await signToken(toLinkClaims(claims, flags, url), key))}\n`)
     }
     return ExitCode.ok
   },
 })
 
 /** Builds the claims in RFC 7519 order, omitting empty ones. */
-function claimsOf(own: ConfigOf<typeof tokenFlags>, nowMs: number) {
+function buildClaims(flags: ConfigOf<typeof tokenFlags>, nowMs: number) {
   const issuedAt = Math.floor(nowMs / 1_000)
-  const { endpoints, listen, connect, hosts, targets, tenant, admin, expiresInMs } = own
+  const { endpoints, listen, connect, hosts, targets, tenant, admin, expiresInMs } = flags
   const piko = {
     endpoints,
     listen,
@@ -104,16 +106,16 @@ function claimsOf(own: ConfigOf<typeof tokenFlags>, nowMs: number) {
     tenant_id: tenant,
   }
   return {
-    ...filled({ iss: own.issuer, sub: own.sub, aud: own.audience }),
+    ...omitEmpty({ iss: flags.issuer, sub: flags.sub, aud: flags.audience }),
     ...(expiresInMs > 0 && { exp: issuedAt + Math.ceil(expiresInMs / 1_000) }),
     iat: issuedAt,
-    jti: own.jti === '' ? randomUUID() : own.jti,
-    ...filled({ piko: filled(piko) }),
+    jti: flags.jti === '' ? randomUUID() : flags.jti,
+    ...omitEmpty({ piko: omitEmpty(piko) }),
   }
 }
 
-function linkUrl(written: string): URL {
-  const url = URL.canParse(written) ? new URL(written) : undefined
+function parseLinkUrl(input: string): URL {
+  const url = URL.canParse(input) ? new URL(input) : undefined
   const isLocal = url?.protocol === 'http:' && url.hostname.endsWith('.localhost')
   if (url === undefined || !(url.protocol === 'https:' || isLocal)) {
     throw new UsageError('--link must be an https URL, such as https://shop.piko.example.com/')
@@ -122,11 +124,15 @@ function linkUrl(written: string): URL {
   return url
 }
 
-function asLink(claims: ReturnType<typeof claimsOf>, own: ConfigOf<typeof tokenFlags>, url: URL) {
-  if (own.expiresInMs === 0) throw new UsageError('a link must expire: --expires-in cannot be 0')
+function toLinkClaims(
+  claims: ReturnType<typeof buildClaims>,
+  flags: ConfigOf<typeof tokenFlags>,
+  url: URL,
+) {
+  if (flags.expiresInMs === 0) throw new UsageError('a link must expire: --expires-in cannot be 0')
   const { piko } = claims as { piko?: object }
-  const link = { ...claims, piko: { ...piko, connect: own.connect[0], link: url.hostname } }
-  if (own.connect.length === 1 && readLink(link) !== undefined) return link
+  const link = { ...claims, piko: { ...piko, connect: flags.connect[0], link: url.hostname } }
+  if (flags.connect.length === 1 && readLink(link) !== undefined) return link
   throw new UsageError(
     'a link opens one endpoint at one host name: set --connect to that endpoint, with no ' +
       'wildcard and no other permission',
@@ -141,9 +147,9 @@ function withToken(url: URL, token: string): string {
   return url.href
 }
 
-function filled(values: Readonly<Record<string, object | string>>): Record<string, unknown> {
-  const isFilled = (value: object | string) => Object.keys(value).length > 0
-  return Object.fromEntries(Object.entries(values).filter(([, value]) => isFilled(value)))
+function omitEmpty(values: Readonly<Record<string, object | string>>): Record<string, unknown> {
+  const isNonEmpty = (value: object | string) => Object.keys(value).length > 0
+  return Object.fromEntries(Object.entries(values).filter(([, value]) => isNonEmpty(value)))
 }
 
 const tokenInspect = definePlainCommand({
@@ -152,12 +158,12 @@ const tokenInspect = definePlainCommand({
   summary: "Show a token's claims and expiry",
   description:
     'Accepts a token, a share link, or a file containing either. Given a key, it also ' +
-      "verifies the signature. The piko claim holds the token's permissions.",
+    "verifies the signature. The piko claim holds the token's permissions.",
   examples: [
     'piko token inspect /run/secrets/piko-token',
     'piko token inspect agent.token --key-file signing.pem',
   ],
-  own: section({
+  flags: section({
     ...orFile(
       'key',
       secret({
@@ -167,19 +173,19 @@ const tokenInspect = definePlainCommand({
     ),
     output: choice(['yaml', 'json', 'table'], { help: 'Output format.' }),
   }),
-  async run({ own, positionals, context }) {
+  async run({ flags, positionals, context }) {
     // Hide the token from the process title, which any user on the host can read.
-    context.rename?.('piko token inspect')
-    const token = tokenOf(positionals[0] as string)
+    context.setTitle?.('piko token inspect')
+    const token = readTokenArgument(positionals[0] as string)
     const { reportToken } = await import('../tokens/token-report.ts')
-    const report = await reportToken(token, own.key.reveal(), Date.now())
-    const { claims, ...facts } = report
-    const shown = Object.entries({ ...facts, ...claims }).map(([name, value]) => [
+    const report = await reportToken(token, flags.key.reveal(), Date.now())
+    const { claims, ...details } = report
+    const rows = Object.entries({ ...details, ...claims }).map(([name, value]) => [
       name,
       typeof value === 'string' ? value : JSON.stringify(value),
     ])
-    const document = { value: report, headings: ['NAME', 'VALUE'], rows: shown }
-    context.print(renderStatus(document, own.output))
+    const document = { value: report, headings: ['NAME', 'VALUE'], rows: rows }
+    context.print(renderStatus(document, flags.output))
     return ExitCode.ok
   },
 })
@@ -187,12 +193,12 @@ const tokenInspect = definePlainCommand({
 const TOKEN = /^[\w-]+\.[\w-]+\.[\w-]*$/
 
 /** Extracts the token from the argument, which may be a token, a share link or a file path. */
-function tokenOf(argument: string): string {
+function readTokenArgument(argument: string): string {
   const content = readValueFile(argument)
-  const written = bareToken('text' in content ? content.text : argument)
-  const inLink = URL.canParse(written) ? new URL(written).searchParams.get(LINK_PARAMETER) : null
-  if (inLink !== null) return inLink
-  if ('text' in content || TOKEN.test(written)) return written
+  const input = normalizeToken('text' in content ? content.text : argument)
+  const linkToken = URL.canParse(input) ? new URL(input).searchParams.get(LINK_PARAMETER) : null
+  if (linkToken !== null) return linkToken
+  if ('text' in content || TOKEN.test(input)) return input
   throw new UsageError('the argument is neither a token nor the path of a file containing one')
 }
 

@@ -1,4 +1,4 @@
-import { versionText } from '../../build-info.ts'
+import { formatVersion } from '../../build-info.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { ExitCode } from '../exit-code.ts'
 
@@ -14,12 +14,12 @@ const versionCommand: Command = {
     // Load the flag parser only to report unexpected arguments. It would otherwise account for a
     // fifth of this command's run time.
     const { definePlainCommand, NO_FLAGS } = await import('../command.ts')
-    return definePlainCommand({ ...versionCommand, own: NO_FLAGS, run }).execute(argv, context)
+    return definePlainCommand({ ...versionCommand, flags: NO_FLAGS, run }).execute(argv, context)
   },
 }
 
 async function run({ context }: { readonly context: CommandContext }): Promise<number> {
-  context.print(`piko ${versionText()}\n`)
+  context.print(`piko ${formatVersion()}\n`)
   return ExitCode.ok
 }
 

@@ -1,4 +1,4 @@
-import { wrapped } from '../../config/describe/wrap.ts'
+import { wrapText } from '../../config/describe/wrap.ts'
 import { describeError } from '../../std/errors.ts'
 
 /** The result of one check. */
@@ -57,26 +57,27 @@ export class CheckList {
  *     error    token      401: missing authorization
  *                         → set connect.token or connect.token_file
  */
-export function checkReport(checks: readonly Check[], columns?: number): string {
+export function formatCheckReport(checks: readonly Check[], columns?: number): string {
   const width = Math.max(...checks.map(({ check }) => check.length))
   const lines = checks.flatMap(({ check, status, detail, advice }) => {
-    const start = `${status.padEnd(7)}  ${check.padEnd(width)}  `
-    const indent = ' '.repeat(start.length)
+    const prefix = `${status.padEnd(7)}  ${check.padEnd(width)}  `
+    const indent = ' '.repeat(prefix.length)
     return [
-      ...wrapped(start, detail, columns),
-      ...(advice === undefined ? [] : wrapped(`${indent}→ `, advice, columns)),
+      ...wrapText(prefix, detail, columns),
+      ...(advice === undefined ? [] : wrapText(`${indent}→ `, advice, columns)),
     ].map((line) => line.trimEnd())
   })
-  return `${[...lines, '', summaryOf(checks)].join('\n')}\n`
+  return `${[...lines, '', formatSummary(checks)].join('\n')}\n`
 }
 
-function summaryOf(checks: readonly Check[]): string {
-  const count = (wanted: Check['status']) => checks.filter(({ status }) => status === wanted).length
+function formatSummary(checks: readonly Check[]): string {
+  const count = (expected: Check['status']) =>
+    checks.filter(({ status }) => status === expected).length
   const [errors, warnings] = [count('error'), count('warning')]
   if (errors + warnings === 0) return 'No problem was found.'
   return `Errors: ${errors}, warnings: ${warnings}.`
 }
 
-export function checkJson(checks: readonly Check[]): string {
+export function formatCheckJson(checks: readonly Check[]): string {
   return `${JSON.stringify({ ok: !hasErrors(checks), checks }, undefined, 2)}\n`
 }

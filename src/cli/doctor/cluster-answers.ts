@@ -1,50 +1,50 @@
 import type { NodeReport, NodeView } from '../../server/admin/status-source.ts'
 import { isLoopback, parseHostPort } from '../../std/host-port.ts'
 import type { AdminConfig, StatusTarget } from '../status/settings.ts'
-import { askStatus } from '../status/admin-client.ts'
+import { fetchStatus } from '../status/admin-client.ts'
 import type { ClusterNodeStatus } from '../status/status-documents.ts'
 import { CheckError, CheckList, type Check } from './check.ts'
 
 /** A node's report on itself, and its view of the cluster. */
-export interface NodeAnswer {
+export interface NodeResponse {
   readonly id: string
   /** The status of each node that this node knows, by id. */
   readonly sees: ReadonlyMap<string, string>
   /** Undefined if the node is too old to provide a report. */
-  readonly report: ClockedReport | undefined
+  readonly report: ReportWithClockOffset | undefined
 }
 
 /** A report plus the node's clock offset: how far it is ahead of this machine's clock. */
-export type ClockedReport = NodeReport & { readonly aheadMs: number }
+export type ReportWithClockOffset = NodeReport & { readonly aheadMs: number }
 
 /**
  * Queries one node and, through it, every active node that it knows. `checks` records which nodes
  * responded.
  */
-export async function askCluster(
+export async function queryCluster(
   target: AdminConfig,
-): Promise<{ checks: readonly Check[]; answers: readonly NodeAnswer[] }> {
-  const answers: NodeAnswer[] = []
-  const ask = async (question: () => Promise<NodeAnswer>): Promise<readonly Check[]> => {
+): Promise<{ checks: readonly Check[]; answers: readonly NodeResponse[] }> {
+  const responses: NodeResponse[] = []
+  const runQuery = async (query: () => Promise<NodeResponse>): Promise<readonly Check[]> => {
     const list = new CheckList()
     await list.run('admin', async () => {
-      const answer = await question()
-      answers.push(answer)
-      return `${answer.id} responds`
+      const response = await query()
+      responses.push(response)
+      return `${response.id} responds`
     })
     return list.checks
   }
-  const first = await ask(async () => askNode({ ...target, forward: '' }))
-  const [local] = answers
-  if (local === undefined) return { checks: first, answers }
-  const others = [...local.sees].filter(([id, status]) => id !== local.id && status === 'active')
-  const further = await Promise.all(
-    others.map(async ([id]) => ask(async () => askOther(target, id))),
+  const entryChecks = await runQuery(async () => queryNode({ ...target, forward: '' }))
+  const [local] = responses
+  if (local === undefined) return { checks: entryChecks, answers: responses }
+  const peers = [...local.sees].filter(([id, status]) => id !== local.id && status === 'active')
+  const peerChecks = await Promise.all(
+    peers.map(async ([id]) => runQuery(async () => queryPeer(target, id))),
   )
   return {
-    checks: [...first, ...further.flat()],
+    checks: [...entryChecks, ...peerChecks.flat()],
     // Sort by node id rather than by response order.
-    answers: answers.toSorted((a, b) => (a.id < b.id ? -1 : 1)),
+    answers: responses.toSorted((a, b) => (a.id < b.id ? -1 : 1)),
   }
 }
 
@@ -53,15 +53,15 @@ export async function askCluster(
  * configures it, is not an error: if the first node cannot reach it, it uses the gossip port
  * instead.
  */
-async function askOther(target: AdminConfig, id: string): Promise<NodeAnswer> {
+async function queryPeer(target: AdminConfig, id: string): Promise<NodeResponse> {
   try {
-    const answer = await askNode({ ...target, forward: id })
-    if (answer.id !== id) throw misled(id, answer.id)
-    return answer
+    const response = await queryNode({ ...target, forward: id })
+    if (response.id !== id) throw wrongNodeError(id, response.id)
+    return response
   } catch (error) {
-    const answer = await askBehindLoopback({ ...target, forward: '' }, id)
-    if (answer === undefined) throw error
-    return answer
+    const response = await queryLoopbackPeer({ ...target, forward: '' }, id)
+    if (response === undefined) throw error
+    return response
   }
 }
 
@@ -69,34 +69,37 @@ async function askOther(target: AdminConfig, id: string): Promise<NodeAnswer> {
  * Queries a node whose admin port is bound to loopback. Returns undefined if it is not, or if
  * either node is older than 0.4.0.
  */
-async function askBehindLoopback(first: StatusTarget, id: string): Promise<NodeAnswer | undefined> {
-  const [what, name] = [`the status of ${id}`, encodeURIComponent(id)]
-  const node = (await askStatus(first, {
-    what,
+async function queryLoopbackPeer(
+  entryNode: StatusTarget,
+  id: string,
+): Promise<NodeResponse | undefined> {
+  const [operation, name] = [`the status of ${id}`, encodeURIComponent(id)]
+  const node = (await fetchStatus(entryNode, {
+    operation,
     path: `cluster/nodes/${name}`,
   })) as ClusterNodeStatus
   if (!isLoopback(parseHostPort(node.admin_addr)?.host ?? '')) return undefined
   const sentMs = Date.now()
-  const view = await askStatus(first, { what, path: `node/${name}`, isNew: true })
+  const view = await fetchStatus(entryNode, { operation, path: `node/${name}`, isOptional: true })
   if (view === undefined) return undefined
   const { nodes, report } = view as NodeView
-  return { id, sees: statusesOf(nodes), report: clocked(report, sentMs) }
+  return { id, sees: toStatusMap(nodes), report: withClockOffset(report, sentMs) }
 }
 
-async function askNode(target: StatusTarget): Promise<NodeAnswer> {
-  const what = target.forward === '' ? 'the status' : `the status of ${target.forward}`
-  const local = await askStatus(target, { what, path: 'cluster/nodes/local' })
-  const nodes = await askStatus(target, { what, path: 'cluster/nodes' })
+async function queryNode(target: StatusTarget): Promise<NodeResponse> {
+  const operation = target.forward === '' ? 'the status' : `the status of ${target.forward}`
+  const local = await fetchStatus(target, { operation, path: 'cluster/nodes/local' })
+  const nodes = await fetchStatus(target, { operation, path: 'cluster/nodes' })
   const sentMs = Date.now()
-  const report = await askStatus(target, { what, path: 'node', isNew: true })
+  const report = await fetchStatus(target, { operation, path: 'node', isOptional: true })
   return {
     id: (local as ClusterNodeStatus).id,
-    sees: statusesOf(nodes),
-    report: report === undefined ? undefined : clocked(report as NodeReport, sentMs),
+    sees: toStatusMap(nodes),
+    report: report === undefined ? undefined : withClockOffset(report as NodeReport, sentMs),
   }
 }
 
-function statusesOf(nodes: unknown): ReadonlyMap<string, string> {
+function toStatusMap(nodes: unknown): ReadonlyMap<string, string> {
   return new Map((nodes as ClusterNodeStatus[]).map(({ id, status }) => [id, status]))
 }
 
@@ -104,7 +107,7 @@ function statusesOf(nodes: unknown): ReadonlyMap<string, string> {
  * Adds the clock offset to a report that has just arrived, assuming it was created halfway through
  * the round trip.
  */
-function clocked(report: NodeReport, sentMs: number): ClockedReport {
+function withClockOffset(report: NodeReport, sentMs: number): ReportWithClockOffset {
   return { ...report, aheadMs: Date.parse(report.time) - (sentMs + Date.now()) / 2 }
 }
 
@@ -112,9 +115,9 @@ function clocked(report: NodeReport, sentMs: number): ClockedReport {
  * Builds the error for a response from the wrong node. Before 0.4.0, a node can respond in place of
  * another, e.g. when both advertise a loopback address.
  */
-function misled(wanted: string, met: string): CheckError {
+function wrongNodeError(expectedId: string, actualId: string): CheckError {
   return new CheckError(
-    `the admin address of ${wanted} leads to ${met}`,
-    `set admin.advertise_addr on ${wanted} to an address that the other nodes can reach`,
+    `the admin address of ${expectedId} leads to ${actualId}`,
+    `set admin.advertise_addr on ${expectedId} to an address that the other nodes can reach`,
   )
 }

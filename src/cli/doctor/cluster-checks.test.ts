@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import type { ClockedReport, NodeAnswer } from './cluster-answers.ts'
+import type { ReportWithClockOffset, NodeResponse } from './cluster-answers.ts'
 import { PROBLEM_CODES } from '../../server/problems/problem-list.ts'
 import { clusterChecks } from './cluster-checks.ts'
 
-const REPORT: ClockedReport = {
+const REPORT: ReportWithClockOffset = {
   version: '1.0.0',
   time: '2026-01-01T00:00:00Z',
   aheadMs: 0,
@@ -17,7 +17,11 @@ const REPORT: ClockedReport = {
 }
 
 /** A node that sees `others`: active ones by their ids, or with a status: `n2 left`. */
-function node(id: string, others: readonly string[], report?: Partial<ClockedReport>): NodeAnswer {
+function node(
+  id: string,
+  others: readonly string[],
+  report?: Partial<ReportWithClockOffset>,
+): NodeResponse {
   const sees = new Map(
     [id, ...others].map((other) => {
       const [seen = '', status = 'active'] = other.split(' ')
@@ -28,7 +32,7 @@ function node(id: string, others: readonly string[], report?: Partial<ClockedRep
 }
 
 /** What the checks find, as `status check: detail`. */
-function findingsOf(...answers: readonly NodeAnswer[]): string[] {
+function findingsOf(...answers: readonly NodeResponse[]): string[] {
   return clusterChecks(answers)
     .filter(({ status }) => status !== 'ok')
     .map(({ check, status, detail }) => `${status} ${check}: ${detail}`)

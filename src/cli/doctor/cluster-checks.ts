@@ -2,12 +2,12 @@ import { HMAC_BYTES_MIN } from '../../auth/verification-key.ts'
 import type { ProblemCode } from '../../server/problems/problem-list.ts'
 import { formatDuration } from '../../std/duration.ts'
 import type { Check } from './check.ts'
-import type { ClockedReport, NodeAnswer } from './cluster-answers.ts'
+import type { ReportWithClockOffset, NodeResponse } from './cluster-answers.ts'
 import { EXPIRES_SOON_MS, SKEW_MAX_MS } from './piko-checks.ts'
 
 /** A check result without the check's name. */
 type Finding = Omit<Check, 'check'>
-type Report = ClockedReport & { readonly id: string }
+type Report = ReportWithClockOffset & { readonly id: string }
 
 const NOT_REPORTED: Finding = {
   status: 'skipped',
@@ -21,7 +21,7 @@ const NAMES_MAX = 10
  * Maps problem codes to the check that covers their topic. All other codes go to the `problems`
  * check.
  */
-const CHECK_OF_CODE: ReadonlyMap<string, string> = new Map<ProblemCode, string>([
+const CHECK_BY_PROBLEM_CODE: ReadonlyMap<string, string> = new Map<ProblemCode, string>([
   ['clock-skew', 'clocks'],
   ['invalid-rule', 'rules'],
   ['certificate-expiring', 'certificates'],
@@ -33,49 +33,60 @@ const CHECK_OF_CODE: ReadonlyMap<string, string> = new Map<ProblemCode, string>(
 const CHECKS: readonly {
   readonly check: string
   readonly ok: string
-  readonly find: (reports: readonly Report[], answers: readonly NodeAnswer[]) => readonly Finding[]
+  readonly find: (
+    reports: readonly Report[],
+    responses: readonly NodeResponse[],
+  ) => readonly Finding[]
 }[] = [
-  { check: 'nodes', ok: 'all nodes see each other', find: (_, answers) => blindNodes(answers) },
+  {
+    check: 'nodes',
+    ok: 'all nodes see each other',
+    find: (_, responses) => findUnseenNodes(responses),
+  },
   {
     check: 'versions',
     ok: 'all nodes run the same version',
-    find: (_, answers) => differentVersions(answers),
+    find: (_, responses) => findVersionMismatches(responses),
   },
-  { check: 'clocks', ok: 'all node clocks agree', find: clockSkew },
+  { check: 'clocks', ok: 'all node clocks agree', find: findClockSkew },
   {
     check: 'secret',
     ok: 'the cluster secret is set, or the gossip port is not exposed',
-    find: (reports) => openPorts(reports, (port) => port === 'gossip'),
+    find: (reports) => findOpenPorts(reports, (port) => port === 'gossip'),
   },
   {
     check: 'ports',
     ok: 'every exposed port requires authentication',
-    find: (reports) => openPorts(reports, (port) => port !== 'gossip'),
+    find: (reports) => findOpenPorts(reports, (port) => port !== 'gossip'),
   },
   {
     check: 'rules',
     ok: 'no rule is invalid, admits a trusted proxy or leaves tenants open',
-    find: ruleGaps,
+    find: findRuleWarnings,
   },
-  { check: 'networks', ok: 'no agent network is open to everyone', find: openNetworks },
-  { check: 'tokens', ok: 'no exposed port accepts tokens without TLS', find: plainTokens },
-  { check: 'keys', ok: `no HMAC key has fewer than ${HMAC_BYTES_MIN} bytes`, find: shortKeys },
+  { check: 'networks', ok: 'no agent network is open to everyone', find: findOpenNetworks },
+  {
+    check: 'tokens',
+    ok: 'no exposed port accepts tokens without TLS',
+    find: findPlaintextTokenPorts,
+  },
+  { check: 'keys', ok: `no HMAC key has fewer than ${HMAC_BYTES_MIN} bytes`, find: findShortKeys },
   {
     check: 'certificates',
     ok: 'no certificate is missing, expired or about to expire',
-    find: (reports) => expiringCertificates(reports, Date.now()),
+    find: (reports) => findExpiringCertificates(reports, Date.now()),
   },
-  { check: 'storage', ok: 'every node has a state_dir or state_url', find: missingStorage },
-  { check: 'problems', ok: 'no node reports any other problem', find: unknownProblems },
+  { check: 'storage', ok: 'every node has a state_dir or state_url', find: findMissingStorage },
+  { check: 'problems', ok: 'no node reports any other problem', find: findNodesWithoutProblemList },
 ]
 
 /**
  * Runs the cluster checks on the nodes' responses. If no node responded, every check is skipped.
  */
-export function clusterChecks(answers: readonly NodeAnswer[]): Check[] {
-  const reports = answers.flatMap(({ id, report }) => (report ? [{ ...report, id }] : []))
+export function clusterChecks(responses: readonly NodeResponse[]): Check[] {
+  const reports = responses.flatMap(({ id, report }) => (report ? [{ ...report, id }] : []))
   return CHECKS.flatMap(({ check, ok, find }): Check[] => {
-    if (answers.length === 0) return [{ check, status: 'skipped', detail: '' }]
+    if (responses.length === 0) return [{ check, status: 'skipped', detail: '' }]
     if (reports.length === 0 && check !== 'nodes') {
       return [
         {
@@ -85,7 +96,7 @@ export function clusterChecks(answers: readonly NodeAnswer[]): Check[] {
         },
       ]
     }
-    const findings = [...problemsOf(reports, check), ...find(reports, answers)]
+    const findings = [...findReportedProblems(reports, check), ...find(reports, responses)]
     if (findings.length === 0) return [{ check, status: 'ok', detail: ok }]
     return Array.from(findings, (finding) => ({ check, ...finding }))
   })
@@ -95,11 +106,11 @@ export function clusterChecks(answers: readonly NodeAnswer[]): Check[] {
  * Returns the reported problems that belong to a check. A problem reported by several nodes is
  * dated from its earliest occurrence.
  */
-function problemsOf(reports: readonly Report[], check: string): readonly Finding[] {
+function findReportedProblems(reports: readonly Report[], check: string): readonly Finding[] {
   const all = reports.flatMap(({ problems = [] }) => problems)
-  return merged(reports, ({ problems = [] }) =>
+  return mergeFindings(reports, ({ problems = [] }) =>
     problems
-      .filter(({ code }) => (CHECK_OF_CODE.get(code) ?? 'problems') === check)
+      .filter(({ code }) => (CHECK_BY_PROBLEM_CODE.get(code) ?? 'problems') === check)
       .map(({ code, text, remedy }) => {
         const same = all.filter((other) => other.code === code && other.text === text)
         const [since] = same.map((other) => other.since).toSorted()
@@ -109,31 +120,40 @@ function problemsOf(reports: readonly Report[], check: string): readonly Finding
   )
 }
 
-function unknownProblems(_: readonly Report[], answers: readonly NodeAnswer[]): readonly Finding[] {
-  return merged(answers, ({ report }) => (report?.problems === undefined ? [NOT_REPORTED] : []))
+function findNodesWithoutProblemList(
+  _: readonly Report[],
+  responses: readonly NodeResponse[],
+): readonly Finding[] {
+  return mergeFindings(responses, ({ report }) =>
+    report?.problems === undefined ? [NOT_REPORTED] : [],
+  )
 }
 
 /** Finds nodes that some other node does not see as active. Nodes that have left are ignored. */
-function blindNodes(answers: readonly NodeAnswer[]): Finding[] {
-  const known = new Set(answers.flatMap(({ id, sees }) => [id, ...sees.keys()]))
-  return [...known].flatMap((id): Finding[] => {
-    if (answers.some(({ sees }) => sees.get(id) === 'left')) return []
-    const blind = answers.filter((answer) => answer.id !== id && answer.sees.get(id) !== 'active')
-    if (blind.length === 0) return []
+function findUnseenNodes(responses: readonly NodeResponse[]): Finding[] {
+  const allIds = new Set(
+    responses.flatMap(({ id, sees: nodeStatuses }) => [id, ...nodeStatuses.keys()]),
+  )
+  return [...allIds].flatMap((id): Finding[] => {
+    if (responses.some(({ sees: nodeStatuses }) => nodeStatuses.get(id) === 'left')) return []
+    const observers = responses.filter(
+      (response) => response.id !== id && response.sees.get(id) !== 'active',
+    )
+    if (observers.length === 0) return []
     return [
       {
         status: 'error',
-        detail: `${id} is not seen by ${blind.map((node) => node.id).join(', ')}`,
+        detail: `${id} is not seen by ${observers.map((node) => node.id).join(', ')}`,
         advice:
           `check that ${id} is running, that its gossip port is reachable over UDP and TCP, ` +
-            'and that all nodes have the same cluster.secret',
+          'and that all nodes have the same cluster.secret',
       },
     ]
   })
 }
 
-function differentVersions(answers: readonly NodeAnswer[]): readonly Finding[] {
-  const versions = merged(answers, ({ report }) => [
+function findVersionMismatches(responses: readonly NodeResponse[]): readonly Finding[] {
+  const versions = mergeFindings(responses, ({ report }) => [
     {
       status: 'warning',
       detail: `runs ${report?.version ?? 'an older version'}`,
@@ -147,8 +167,8 @@ function differentVersions(answers: readonly NodeAnswer[]): readonly Finding[] {
  * Compares the nodes' clocks, unless a node already reports skew. Nodes before 0.4.0 do not check
  * clocks themselves.
  */
-function clockSkew(reports: readonly Report[]): Finding[] {
-  if (problemsOf(reports, 'clocks').length > 0) return []
+function findClockSkew(reports: readonly Report[]): Finding[] {
+  if (findReportedProblems(reports, 'clocks').length > 0) return []
   const byClock = [...reports].sort((a, b) => a.aheadMs - b.aheadMs)
   const [slowest, fastest] = [byClock[0] as Report, byClock.at(-1) as Report]
   const skewMs = fastest.aheadMs - slowest.aheadMs
@@ -164,45 +184,47 @@ function clockSkew(reports: readonly Report[]): Finding[] {
 }
 
 /** Returns the nodes' own warnings about unprotected ports. Their text includes the fix. */
-function openPorts(
+function findOpenPorts(
   reports: readonly Report[],
-  isWanted: (port: string) => boolean,
+  shouldInclude: (port: string) => boolean,
 ): readonly Finding[] {
-  return merged(reports, ({ open_ports: ports }) =>
+  return mergeFindings(reports, ({ open_ports: ports }) =>
     ports
-      .filter(({ port }) => isWanted(port))
+      .filter(({ port }) => shouldInclude(port))
       .map(({ text }) => ({ status: 'warning', detail: text })),
   )
 }
 
-function ruleGaps(reports: readonly Report[]): readonly Finding[] {
-  return merged(reports, ({ rule_warnings: warnings }): Finding[] =>
+function findRuleWarnings(reports: readonly Report[]): readonly Finding[] {
+  return mergeFindings(reports, ({ rule_warnings: warnings }): Finding[] =>
     warnings === undefined
       ? [NOT_REPORTED]
       : warnings.map((detail) => ({ status: 'warning', detail })),
   )
 }
 
-function openNetworks(reports: readonly Report[]): readonly Finding[] {
-  return merged(reports, ({ open_networks: names = [] }): Finding[] => {
+function findOpenNetworks(reports: readonly Report[]): readonly Finding[] {
+  return mergeFindings(reports, ({ open_networks: names = [] }): Finding[] => {
     if (names.length === 0) return []
     return [
       {
         status: 'warning',
-        detail: `anyone who reaches the proxy port can connect to the targets of ${someOf(names)}`,
+        detail:
+          'anyone who reaches the proxy port can connect to the ' +
+          `targets of ${formatNameList(names)}`,
         advice: 'add a rule to proxy.access: allow [token], or allow [] to use services only',
       },
     ]
   })
 }
 
-function someOf(names: readonly string[]): string {
+function formatNameList(names: readonly string[]): string {
   const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : ''
   return names.slice(0, NAMES_MAX).join(', ') + more
 }
 
-function plainTokens(reports: readonly Report[]): readonly Finding[] {
-  return merged(reports, ({ plain_token_ports: ports }): Finding[] => {
+function findPlaintextTokenPorts(reports: readonly Report[]): readonly Finding[] {
+  return mergeFindings(reports, ({ plain_token_ports: ports }): Finding[] => {
     if (ports === undefined) return [NOT_REPORTED]
     return ports.map((port) => ({
       status: 'warning',
@@ -212,8 +234,8 @@ function plainTokens(reports: readonly Report[]): readonly Finding[] {
   })
 }
 
-function shortKeys(reports: readonly Report[]): readonly Finding[] {
-  return merged(reports, ({ hmac_keys: keys }) =>
+function findShortKeys(reports: readonly Report[]): readonly Finding[] {
+  return mergeFindings(reports, ({ hmac_keys: keys }) =>
     keys
       .filter(({ bytes }) => bytes < HMAC_BYTES_MIN)
       .map(({ auth, bytes }) => ({
@@ -225,24 +247,24 @@ function shortKeys(reports: readonly Report[]): readonly Finding[] {
 }
 
 /** Checks certificate expiry for nodes before 0.4.0, which do not report problems. */
-function expiringCertificates(reports: readonly Report[], nowMs: number): readonly Finding[] {
+function findExpiringCertificates(reports: readonly Report[], nowMs: number): readonly Finding[] {
   const older = reports.filter(({ problems }) => problems === undefined)
-  return merged(older, ({ certificates }) =>
+  return mergeFindings(older, ({ certificates }) =>
     certificates
       .map((certificate) => ({ ...certificate, leftMs: Date.parse(certificate.expires) - nowMs }))
-      .filter(({ leftMs }) => leftMs < EXPIRES_SOON_MS)
-      .map(({ port, file, expires, leftMs }) => ({
-        status: leftMs <= 0 ? 'error' : 'warning',
+      .filter(({ leftMs: remainingMs }) => remainingMs < EXPIRES_SOON_MS)
+      .map(({ port, file, expires, leftMs: remainingMs }) => ({
+        status: remainingMs <= 0 ? 'error' : 'warning',
         detail:
           `the certificate ${file === undefined ? '' : `${file} `}of the ${port} port ` +
-          `${leftMs <= 0 ? 'expired' : 'expires'} at ${expires}`,
+          `${remainingMs <= 0 ? 'expired' : 'expires'} at ${expires}`,
         advice: `renew the files in ${port}.tls; nodes reload them automatically`,
       })),
   )
 }
 
-function missingStorage(reports: readonly Report[]): readonly Finding[] {
-  return merged(reports, ({ durable }): Finding[] => {
+function findMissingStorage(reports: readonly Report[]): readonly Finding[] {
+  return mergeFindings(reports, ({ durable }): Finding[] => {
     if (durable === undefined) return [NOT_REPORTED]
     if (durable) return []
     return [
@@ -258,16 +280,16 @@ function missingStorage(reports: readonly Report[]): readonly Finding[] {
 /**
  * Collects findings from all nodes. Identical findings are listed once, prefixed with the node ids.
  */
-function merged<Node extends { readonly id: string }>(
+function mergeFindings<Node extends { readonly id: string }>(
   nodes: readonly Node[],
   find: (node: Node) => readonly Finding[],
 ): readonly Finding[] {
   const byDetail = new Map<string, { finding: Finding; ids: string[] }>()
   for (const node of nodes) {
     for (const finding of find(node)) {
-      const known = byDetail.get(finding.detail)
-      if (known === undefined) byDetail.set(finding.detail, { finding, ids: [node.id] })
-      else known.ids.push(node.id)
+      const existing = byDetail.get(finding.detail)
+      if (existing === undefined) byDetail.set(finding.detail, { finding, ids: [node.id] })
+      else existing.ids.push(node.id)
     }
   }
   return Array.from(byDetail.values(), ({ finding, ids }) => ({

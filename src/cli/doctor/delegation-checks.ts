@@ -10,12 +10,12 @@ type Lookups = Pick<Resolver, 'resolveSoa' | 'resolveCname'>
  * The mailbox in the SOA record served by a node. It distinguishes a node from a DNS provider's
  * name server.
  */
-const MAILBOX = 'nobody.invalid'
+const NODE_SOA_MAILBOX = 'nobody.invalid'
 /**
  * Error codes for a name that has no SOA record. `EBADRESP` is a CNAME-only answer, which the
  * wildcard record produces for a name without an NS record.
  */
-const NO_ZONE: ReadonlySet<string | undefined> = new Set(['ENOTFOUND', 'ENODATA', 'EBADRESP'])
+const NO_ZONE_CODES: ReadonlySet<string | undefined> = new Set(['ENOTFOUND', 'ENODATA', 'EBADRESP'])
 
 /**
  * Checks the NS delegations for `acme.dns.bind_addr` as a CA would see them: this machine's
@@ -25,10 +25,10 @@ export async function delegationChecks(
   delegations: readonly Delegation[],
   resolver: Lookups = new Resolver({ timeout: 5_000, tries: 2 }),
 ): Promise<Check[]> {
-  return Promise.all(delegations.map(async (delegation) => checkOf(delegation, resolver)))
+  return Promise.all(delegations.map(async (delegation) => checkDelegation(delegation, resolver)))
 }
 
-async function checkOf(delegation: Delegation, resolver: Lookups): Promise<Check> {
+async function checkDelegation(delegation: Delegation, resolver: Lookups): Promise<Check> {
   const [zone, host] = [`_acme-challenge.${delegation.domain}`, delegation.name_server]
   const check = 'delegation'
   const failed = (detail: string, advice: string): Check => {
@@ -43,9 +43,10 @@ async function checkOf(delegation: Delegation, resolver: Lookups): Promise<Check
   }
   try {
     const { hostmaster } = await resolver.resolveSoa(zone)
-    if (hostmaster === MAILBOX) return { check, status: 'ok', detail: `${zone} leads to a node` }
+    if (hostmaster === NODE_SOA_MAILBOX)
+      return { check, status: 'ok', detail: `${zone} leads to a node` }
   } catch (error) {
-    if (!NO_ZONE.has(errorCode(error))) {
+    if (!NO_ZONE_CODES.has(errorCode(error))) {
       return failed(
         `${zone} gets no answer here: ${errorCode(error) ?? describeError(error)}`,
         `allow UDP and TCP traffic to reach the nodes on port 53 of ${host}, including ` +

@@ -1,6 +1,6 @@
-import { REMOVED_TEXT, WAITING_TEXT } from '../../protocol/enrollment.ts'
+import { AGENT_REMOVED_MESSAGE, PENDING_APPROVAL_MESSAGE } from '../../protocol/enrollment.ts'
 import { PikoError } from '../../sdk/connect/piko-error.ts'
-import { hasIdentityKey, keptName } from '../../sdk/enrollment/agent-folder.ts'
+import { hasIdentityKey, loadName } from '../../sdk/enrollment/state-dir.ts'
 import { EnrolledAgent } from '../../sdk/enrollment/enrolled-agent.ts'
 import { unverifiedClaims } from '../../net/http/token-claims.ts'
 import { CheckError } from './check.ts'
@@ -25,20 +25,27 @@ export async function checkEnrollment(
     const detail = `not enrolled: ${stateDir} has no private key that this user can see`
     throw new CheckError(detail, enrollAdvice)
   }
-  const way = { url, tls: () => tls, proxyUrl, connectTimeoutMs: timeoutMs }
-  const agent = new EnrolledAgent({ ...way, stateDir, name, joinKey: () => '', isProbe: true })
+  const connectOptions = { url, tls: () => tls, proxyUrl, connectTimeoutMs: timeoutMs }
+  const agent = new EnrolledAgent({
+    ...connectOptions,
+    stateDir,
+    name,
+    joinKey: () => '',
+    isProbe: true,
+  })
   const token = await agent.enrollment().catch((error: unknown) => {
     if (!(error instanceof PikoError) || error.status !== 403) throw error
     const text = error.message.replace(/^403: /, '')
-    if (text.startsWith(WAITING_TEXT)) {
+    if (text.startsWith(PENDING_APPROVAL_MESSAGE)) {
       throw new CheckError(`waiting: ${text}`, 'ask an operator to run piko admin agent approve')
     }
-    if (text === REMOVED_TEXT) {
-      const advice = 'ask an operator to run piko admin agent clear, then enroll with a new join key'
+    if (text === AGENT_REMOVED_MESSAGE) {
+      const advice =
+        'ask an operator to run piko admin agent clear, then enroll with a new join key'
       throw new CheckError(`removed: ${text}`, advice)
     }
     if (error.retryable) throw error
-    if (keptName(stateDir) === undefined) {
+    if (loadName(stateDir) === undefined) {
       throw new CheckError('not enrolled: the cluster does not know this key pair', enrollAdvice)
     }
     throw new CheckError(

@@ -1,9 +1,9 @@
 import { lookup } from 'node:dns/promises'
-import { NetworkSet } from '../../net/limits/network-set.ts'
+import { CidrSet } from '../../net/limits/cidr-set.ts'
 import type { CertificatesDocument } from '../../server/features/acme/certificate-documents.ts'
 import type { AddressesDocument } from '../../server/features/nodes/addresses.ts'
 import { describeError, errorCode } from '../../std/errors.ts'
-import { ipBytes } from '../../std/ip-address.ts'
+import { parseIp } from '../../std/ip-address.ts'
 import { callApi } from '../status/admin-client.ts'
 import type { AdminConfig } from '../status/settings.ts'
 import type { Check } from './check.ts'
@@ -13,11 +13,11 @@ import { delegationChecks } from './delegation-checks.ts'
 export type Resolve = (name: string) => Promise<readonly string[]>
 
 /** A sample label substituted for `*` when resolving a wildcard. */
-const ANY_LABEL = 'piko-doctor'
-const SHOWN_MAX = 5
+const SAMPLE_LABEL = 'piko-doctor'
+const FINDINGS_MAX = 5
 
 /** Address ranges that are not reachable from the Internet (RFC 6890). */
-const PRIVATE = new NetworkSet([
+const PRIVATE_RANGES = new CidrSet([
   '10.0.0.0/8',
   '100.64.0.0/10',
   '127.0.0.0/8',
@@ -33,7 +33,7 @@ const PRIVATE = new NetworkSet([
 export async function nameChecks(config: AdminConfig): Promise<Check[]> {
   // Ignore errors: older nodes lack these routes, and other checks report an unreachable node.
   const get = async (path: string): Promise<unknown> =>
-    callApi(config, { what: `get ${path}`, method: 'GET', path }).catch(() => undefined)
+    callApi(config, { operation: `get ${path}`, method: 'GET', path }).catch(() => undefined)
   const addresses = (await get('addresses')) as AddressesDocument | undefined
   const certificates = (await get('certificates')) as CertificatesDocument | undefined
   const urls = [addresses?.upstream.url, addresses?.proxy.url].filter((url) => url !== undefined)
@@ -49,14 +49,18 @@ export async function nameChecks(config: AdminConfig): Promise<Check[]> {
 /** Checks that the hosts of the public URLs resolve from this machine. */
 export async function dnsChecks(urls: readonly string[], resolve: Resolve): Promise<Check[]> {
   const hosts = [...new Set(urls.map((url) => new URL(url).hostname))].filter(
-    (host) => !/(^|\.)localhost$|^\[/.test(host) && ipBytes(host) === undefined,
+    (host) => !/(^|\.)localhost$|^\[/.test(host) && parseIp(host) === undefined,
   )
-  const checkOf = async (host: string): Promise<Check> => {
+  const checkHost = async (host: string): Promise<Check> => {
     try {
-      const found = await resolve(host.replace('*', ANY_LABEL))
-      const isPrivate = found.every((address) => PRIVATE.includes(address))
-      const reach = isPrivate ? ', which is not reachable from the Internet' : ''
-      return { check: 'dns', status: 'ok', detail: `${host} resolves to ${found.join(', ')}${reach}` }
+      const resolved = await resolve(host.replace('*', SAMPLE_LABEL))
+      const isPrivate = resolved.every((address) => PRIVATE_RANGES.includes(address))
+      const reachabilityNote = isPrivate ? ', which is not reachable from the Internet' : ''
+      return {
+        check: 'dns',
+        status: 'ok',
+        detail: `${host} resolves to ${resolved.join(', ')}${reachabilityNote}`,
+      }
     } catch (error) {
       return {
         check: 'dns',
@@ -66,7 +70,7 @@ export async function dnsChecks(urls: readonly string[], resolve: Resolve): Prom
       }
     }
   }
-  return Promise.all(hosts.map(checkOf))
+  return Promise.all(hosts.map(checkHost))
 }
 
 /**
@@ -89,21 +93,25 @@ export function acmeChecks({ directory, certificates }: CertificatesDocument): C
     } = certificate
     if (state === 'valid') return []
     if (state === 'pending') {
-      return [{ check: 'acme', status: 'warning', detail: `${name} is waiting for its certificate` }]
+      return [
+        { check: 'acme', status: 'warning', detail: `${name} is waiting for its certificate` },
+      ]
     }
     if (state === 'ineligible') {
       return [{ check: 'acme', status: 'warning', detail: `${name}: ${error}` }]
     }
     const status = Date.parse(expires) > Date.now() && revoked === undefined ? 'warning' : 'error'
-    const ofChallenge = name.startsWith('*.')
+    const challengeAdvice = name.startsWith('*.')
       ? `check that the TXT records of _acme-challenge.${name.slice(2)} resolve publicly`
       : 'check that the name resolves to the nodes, and that port 443 is reachable from the ' +
         'Internet'
-    const ofFailure = /validat|challenge/.test(error ?? '')
-      ? ofChallenge
+    const failureAdvice = /validat|challenge/.test(error ?? '')
+      ? challengeAdvice
       : `check that the nodes can reach ${directory}, and read the CA's error`
     const remedy =
-      state === 'deferred' ? 'set acme.dns, so that one wildcard serves all endpoints' : ofFailure
+      state === 'deferred'
+        ? 'set acme.dns, so that one wildcard serves all endpoints'
+        : failureAdvice
     const advice = next === undefined ? remedy : `${remedy}; the next attempt is at ${next}`
     const subject = revoked === undefined ? name : `${name}, whose certificate is revoked`
     return [{ check: 'acme', status, detail: `${subject}: ${error ?? state}`, advice }]
@@ -112,8 +120,8 @@ export function acmeChecks({ directory, certificates }: CertificatesDocument): C
     return [{ check: 'acme', status: 'ok', detail: `valid certificates: ${certificates.length}` }]
   }
   const sorted = findings.toSorted((a, b) => a.status.localeCompare(b.status))
-  const detail = `${findings.length - SHOWN_MAX} more; see piko status certificates`
+  const detail = `${findings.length - FINDINGS_MAX} more; see piko status certificates`
   const rest: Check[] =
-    sorted.length > SHOWN_MAX ? [{ check: 'acme', status: 'warning', detail }] : []
-  return [...sorted.slice(0, SHOWN_MAX), ...rest]
+    sorted.length > FINDINGS_MAX ? [{ check: 'acme', status: 'warning', detail }] : []
+  return [...sorted.slice(0, FINDINGS_MAX), ...rest]
 }

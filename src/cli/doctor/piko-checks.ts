@@ -2,8 +2,8 @@ import { lookup } from 'node:dns/promises'
 import type { IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
-import { NODE_FIELD, TENANT_FIELD } from '../../protocol/header-fields.ts'
-import { adviceOn } from '../../sdk/connect/connect-advice.ts'
+import { NODE_HEADER, TENANT_HEADER } from '../../protocol/piko-headers.ts'
+import { getAdvice } from '../../sdk/connect/connect-advice.ts'
 import { PikoError } from '../../sdk/connect/piko-error.ts'
 import { listenerUrl } from '../../sdk/connect/piko-url.ts'
 import { explainWrongPort } from '../../sdk/connect/wrong-port.ts'
@@ -15,11 +15,11 @@ import {
 } from '../../net/socket/socket-dialer.ts'
 import { DAY_MS, formatDuration } from '../../std/duration.ts'
 import { toError } from '../../std/errors.ts'
-import { refusal, type DialError } from '../../net/outbound/dial-error.ts'
-import { portOf } from '../../net/outbound/http-connection.ts'
-import { proxyName } from '../../net/outbound/http-proxy.ts'
+import { readDialError, type DialError } from '../../net/outbound/dial-error.ts'
+import { getPort } from '../../net/outbound/http-connection.ts'
+import { describeProxy } from '../../net/outbound/http-proxy.ts'
 import { sendRequest } from '../../net/outbound/http-request.ts'
-import { proxyFor } from '../../net/outbound/route.ts'
+import { selectProxy } from '../../net/outbound/route.ts'
 import { CheckError, type CheckList } from './check.ts'
 import { checkEnrollment, type EnrollmentTarget } from './enrollment-check.ts'
 import { checkTunnel, type PikoTarget } from './tunnel-check.ts'
@@ -31,7 +31,7 @@ export const SKEW_MAX_MS = 30_000
 /** A certificate that expires within this time fails the check, since renewal must have failed. */
 export const EXPIRES_SOON_MS = 3 * DAY_MS
 
-interface Enrolling extends EnrollmentTarget {
+interface EnrollmentCheckOptions extends EnrollmentTarget {
   /** The endpoints of all the agent's listeners. */
   readonly endpointIds: readonly string[]
 }
@@ -40,47 +40,51 @@ interface Enrolling extends EnrollmentTarget {
 export async function checkPiko(
   list: CheckList,
   target: PikoTarget,
-  enrolling?: Enrolling,
+  enrollment?: EnrollmentCheckOptions,
 ): Promise<void> {
   const url = new URL(target.url)
   const route = { url, tls: target.tls, proxyUrl: target.proxyUrl }
-  let first = { host: url.hostname.replace(/^\[|\]$/g, ''), port: portOf(url) }
+  let firstHop = { host: url.hostname.replace(/^\[|\]$/g, ''), port: getPort(url) }
   await list.run('proxy', () => {
-    const proxy = proxyFor(route)
+    const proxy = selectProxy(route)
     if (proxy === undefined) return 'none'
-    first = { host: proxy.url.hostname, port: portOf(proxy.url) }
-    return proxyName(proxy)
+    firstHop = { host: proxy.url.hostname, port: getPort(proxy.url) }
+    return describeProxy(proxy)
   })
-  await list.run('dns', async () => resolve(first.host))
-  await list.run('tcp', async () => connectTo(first, target.timeoutMs))
+  await list.run('dns', async () => resolve(firstHop.host))
+  await list.run('tcp', async () => checkTcpConnect(firstHop, target.timeoutMs))
   let response: IncomingMessage | undefined
   await list.run(url.protocol === 'https:' ? 'tls' : 'http', async () => {
-    response = await ask(target)
+    response = await probeListenerRoute(target)
     return describeConnection(response)
   })
   await list.run('clock', () => compareClocks(response as IncomingMessage))
-  let answer: DialError | undefined
+  let rejection: DialError | undefined
   await list.run('port', async () => {
-    answer = await refusal(response as IncomingMessage)
-    return checkPort(answer, target)
+    rejection = await readDialError(response as IncomingMessage)
+    return checkPort(rejection, target)
   })
-  if (enrolling !== undefined) return checkEnrolled(list, target, enrolling)
-  await list.run('token', () => checkToken(answer as DialError, target))
+  if (enrollment !== undefined) return checkEnrolled(list, target, enrollment)
+  await list.run('token', () => checkToken(rejection as DialError, target))
   await list.run('tunnel', async () => checkTunnel(target))
 }
 
 /** Runs the remaining checks for an agent that obtains its token by enrolling. */
-async function checkEnrolled(list: CheckList, target: PikoTarget, enrolling: Enrolling) {
+async function checkEnrolled(
+  list: CheckList,
+  target: PikoTarget,
+  enrollment: EnrollmentCheckOptions,
+) {
   let enrolled = { ...target, isEnrolled: true }
   await list.run('enrollment', async () => {
-    const { token, detail } = await checkEnrollment(target, enrolling)
+    const { token, detail } = await checkEnrollment(target, enrollment)
     enrolled = { ...enrolled, token }
     return detail
   })
   await list.run('token', async () => {
-    for (const endpointId of enrolling.endpointIds) {
+    for (const endpointId of enrollment.endpointIds) {
       const listener = { ...enrolled, endpointId }
-      checkToken(await refusal(await ask(listener)), listener)
+      checkToken(await readDialError(await probeListenerRoute(listener)), listener)
     }
     return "accepted for the agent's endpoints"
   })
@@ -100,7 +104,7 @@ async function resolve(host: string): Promise<string> {
 }
 
 /** Checks that a TCP connection can be opened, then closes it. */
-export async function connectTo(target: SocketAddress, timeoutMs: number): Promise<string> {
+export async function checkTcpConnect(target: SocketAddress, timeoutMs: number): Promise<string> {
   const address = formatSocketAddress(target)
   const startedMs = performance.now()
   await new Promise<void>((connected, reject) => {
@@ -130,7 +134,7 @@ export async function connectTo(target: SocketAddress, timeoutMs: number): Promi
  * Requests the listener route without a WebSocket upgrade, so that the node checks authorization
  * but opens no tunnel.
  */
-async function ask(target: PikoTarget): Promise<IncomingMessage> {
+async function probeListenerRoute(target: PikoTarget): Promise<IncomingMessage> {
   const { tls, proxyUrl, timeoutMs, token, tenantId, endpointId } = target
   const { protocol } = new URL(target.url)
   const url = listenerUrl(target.url, endpointId)
@@ -138,7 +142,7 @@ async function ask(target: PikoTarget): Promise<IncomingMessage> {
   const signal = AbortSignal.timeout(timeoutMs)
   const headers = {
     ...(token !== '' && { authorization: `Bearer ${token}` }),
-    ...(tenantId !== '' && { [TENANT_FIELD]: tenantId }),
+    ...(tenantId !== '' && { [TENANT_HEADER]: tenantId }),
   }
   try {
     return await sendRequest({ url, tls, proxyUrl, headers, signal })
@@ -158,11 +162,11 @@ async function ask(target: PikoTarget): Promise<IncomingMessage> {
 function describeConnection({ socket }: IncomingMessage): string {
   if (!(socket instanceof TLSSocket)) return 'the port speaks HTTP; the connection is not encrypted'
   const { valid_from: validFrom, valid_to: validTo } = socket.getPeerCertificate()
-  const leftMs = Date.parse(validTo) - Date.now()
+  const remainingMs = Date.parse(validTo) - Date.now()
   const text = `${socket.getProtocol()}, certificate valid until ${validTo}`
   // Scale the threshold for short-lived certificates: a six-day one is renewed with two days left.
   const lifetimeMs = Date.parse(validTo) - Date.parse(validFrom)
-  if (leftMs > Math.min(EXPIRES_SOON_MS, lifetimeMs / 6)) return text
+  if (remainingMs > Math.min(EXPIRES_SOON_MS, lifetimeMs / 6)) return text
   throw new CheckError(`${text}, which is soon`, "renew the port's certificate")
 }
 
@@ -178,9 +182,9 @@ function compareClocks({ headers }: IncomingMessage): string {
   )
 }
 
-function checkPort(answer: DialError, target: PikoTarget): string {
-  const { status, isFromNode, error, message } = answer
-  const wrongPort = explainWrongPort(answer, listenerUrl(target.url, target.endpointId))
+function checkPort(rejection: DialError, target: PikoTarget): string {
+  const { status, isFromNode, error, message } = rejection
+  const wrongPort = explainWrongPort(rejection, listenerUrl(target.url, target.endpointId))
   if (wrongPort !== undefined) throw new CheckError(wrongPort)
   if (isFromNode) return 'the upstream port of a Piko node'
   // The Go Piko sends no node header, so recognize it by its error responses.
@@ -189,12 +193,12 @@ function checkPort(answer: DialError, target: PikoTarget): string {
   throw new CheckError(
     `the response does not come from Piko: ${message}`,
     'something in front of Piko is responding: check its routes, and that its responses ' +
-      `include ${NODE_FIELD}`,
+      `include ${NODE_HEADER}`,
   )
 }
 
-function checkToken(answer: DialError, target: PikoTarget): string {
-  const { status, message } = answer
+function checkToken(rejection: DialError, target: PikoTarget): string {
+  const { status, message } = rejection
   if (status === 503) {
     const advice = "try again; if the error persists, see the node's log for the reason"
     throw new CheckError(`the node cannot check it now: ${message}`, advice)
@@ -202,5 +206,5 @@ function checkToken(answer: DialError, target: PikoTarget): string {
   if (status !== 401 && status !== 403) {
     return target.token === '' ? 'none is required' : 'accepted for the endpoint'
   }
-  throw new CheckError(message, adviceOn(new PikoError('unauthorized', message), target))
+  throw new CheckError(message, getAdvice(new PikoError('unauthorized', message), target))
 }

@@ -22,7 +22,7 @@ export async function checkTarget(
   networks: readonly Network[],
   timeoutMs: number,
 ): Promise<Check> {
-  const [check, shown] = ['target', formatHostPort(target)]
+  const [check, targetText] = ['target', formatHostPort(target)]
   for (const { endpointId, allow } of networks) {
     const outcome = await dial(target, new AllowList(allow), timeoutMs)
     if (outcome instanceof ForbiddenDial) continue
@@ -30,15 +30,15 @@ export async function checkTarget(
       return {
         check,
         status: 'ok',
-        detail: `${endpointId} allows ${shown}; connected to ${outcome}`,
+        detail: `${endpointId} allows ${targetText}; connected to ${outcome}`,
       }
     }
-    const detail = `${endpointId} allows ${shown}, which cannot be reached: ${outcome.message}`
+    const detail = `${endpointId} allows ${targetText}, which cannot be reached: ${outcome.message}`
     const advice =
       'check that it is running, and check DNS, routing and firewalls between it and this machine'
     return { check, status: 'error', detail, advice }
   }
-  const detail = `no entry of allow permits ${shown}, or an address that it resolves to`
+  const detail = `no entry of allow permits ${targetText}, or an address that it resolves to`
   const advice = 'add it to allow; a loopback or link-local address needs its own entry'
   return { check, status: 'error', detail, advice }
 }

@@ -1,4 +1,4 @@
-import { CLIENT_FIELD, NODE_FIELD, PROBE_FIELD } from '../../protocol/header-fields.ts'
+import { CLIENT_HEADER, NODE_HEADER, PROBE_HEADER } from '../../protocol/piko-headers.ts'
 import { connect } from '../../sdk/connect/connect.ts'
 import { PikoError } from '../../sdk/connect/piko-error.ts'
 import { listenerUrl } from '../../sdk/connect/piko-url.ts'
@@ -24,8 +24,8 @@ export interface PikoTarget {
 }
 
 /** Enough pings to exceed the typical MTU of 1500 bytes when sent together. */
-const PINGS = 250
-const PACKET_BYTES = PINGS * HEADER_BYTES
+const PING_COUNT = 250
+const PACKET_BYTES = PING_COUNT * HEADER_BYTES
 
 /**
  * Opens a tunnel and exchanges enough data to need full-size packets. Older nodes treat the probe
@@ -43,13 +43,13 @@ export async function checkTunnel(target: PikoTarget): Promise<string> {
   }
   let transport: Transport
   let isFromNode = false as boolean
-  const refused = (fields: object): void => void (isFromNode = NODE_FIELD in fields)
+  const onRejected = (fields: object): void => void (isFromNode = NODE_HEADER in fields)
   try {
     const signal = AbortSignal.timeout(timeoutMs)
     transport = await connect(url, options, {
       signal,
-      fields: { [CLIENT_FIELD]: 'js', [PROBE_FIELD]: '1' },
-      refused,
+      headers: { [CLIENT_HEADER]: 'js', [PROBE_HEADER]: '1' },
+      onRejected,
     })
   } catch (error) {
     if (isFromNode && error instanceof PikoError && error.status !== 426) {
@@ -69,7 +69,7 @@ async function exchangePackets(transport: CountingTransport, timeoutMs: number):
     const timer = setTimeout(() => {
       const advice =
         "a network on the path is dropping large packets: lower this machine's MTU, or allow " +
-          'ICMP "fragmentation needed"'
+        'ICMP "fragmentation needed"'
       reject(new CheckError('the tunnel opens, but large messages get no response', advice))
     }, timeoutMs)
     transport.whenReceived(PACKET_BYTES, () => {
@@ -85,7 +85,7 @@ async function exchangePackets(transport: CountingTransport, timeoutMs: number):
       config: { ...DEFAULT_SESSION_CONFIG, role: 'client', acceptStreams: true },
     },
   )
-  transport.send([pings()], PACKET_BYTES)
+  transport.send([buildPingFrames()], PACKET_BYTES)
   try {
     await received
   } finally {
@@ -93,9 +93,9 @@ async function exchangePackets(transport: CountingTransport, timeoutMs: number):
   }
 }
 
-function pings(): Uint8Array {
+function buildPingFrames(): Uint8Array {
   const buffer = new Uint8Array(HEADROOM_BYTES + PACKET_BYTES)
-  for (let i = 0; i < PINGS; i++) {
+  for (let i = 0; i < PING_COUNT; i++) {
     writeHeader(buffer, HEADROOM_BYTES + i * HEADER_BYTES, TypeAndFlags.ping, 0, 0)
   }
   return buffer.subarray(HEADROOM_BYTES)
@@ -104,7 +104,7 @@ function pings(): Uint8Array {
 /** A transport wrapper that counts received bytes. */
 class CountingTransport implements Transport {
   private readonly inner: Transport
-  private missing = Number.POSITIVE_INFINITY
+  private remainingBytes = Number.POSITIVE_INFINITY
   private onReceived: () => void = () => {}
 
   constructor(inner: Transport) {
@@ -121,15 +121,15 @@ class CountingTransport implements Transport {
 
   /** Calls `done` once `byteCount` bytes have been received. */
   whenReceived(byteCount: number, done: () => void): void {
-    this.missing = byteCount
+    this.remainingBytes = byteCount
     this.onReceived = done
   }
 
   start(handler: TransportHandler): void {
     this.inner.start({
       bytes: (chunk) => {
-        this.missing -= chunk.length
-        if (this.missing <= 0) this.onReceived()
+        this.remainingBytes -= chunk.length
+        if (this.remainingBytes <= 0) this.onReceived()
         handler.bytes(chunk)
       },
       drained: () => handler.drained(),

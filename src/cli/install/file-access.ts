@@ -20,7 +20,7 @@ export interface ServiceFiles {
   readonly cwd: string
   readonly configFile: string | undefined
   /** The files referenced by the configuration file. */
-  readonly named: readonly string[]
+  readonly referencedFiles: readonly string[]
   readonly stateDir: string
   /** False if systemd creates `stateDir`, or if the service has none. */
   readonly ownsStateDir: boolean
@@ -34,7 +34,7 @@ export interface FileAccess {
    * Whether the configuration file is bind-mounted by itself, so that the service only sees a
    * replaced file after a restart.
    */
-  readonly isConfigAlone: boolean
+  readonly isConfigFileMounted: boolean
   /** Directives to add to the unit file. */
   readonly directives: readonly string[]
   /** Notes to print for the operator. */
@@ -52,7 +52,7 @@ const OPERATOR_FILES = ['signing.pem', 'admin.pem', 'admin.token']
  */
 const STATE_FILE = /^(records\.(json|log)|members\.json|usage|agent\.key|owner\..+)$/
 /** Matches directories that are shared with much more than Piko. */
-const SHARED = /^(\/[^/]*|\/home\/[^/]+|\/var\/(tmp|lib)|\/usr\/local(\/etc)?)$/
+const SHARED_DIRECTORIES = /^(\/[^/]*|\/home\/[^/]+|\/var\/(tmp|lib)|\/usr\/local(\/etc)?)$/
 
 /** Whether ProtectHome or PrivateTmp hides a path from the service. */
 export function isHidden(path: string): boolean {
@@ -60,95 +60,123 @@ export function isHidden(path: string): boolean {
 }
 
 /** Returns the topmost ancestor of a path that other users cannot traverse. */
-export function closedFolderAbove(path: string, machine: Machine): string | undefined {
-  return foldersAbove(path).find((folder) => ((machine.stat(folder)?.mode ?? 1) & 0o001) === 0)
+export function findPrivateAncestor(path: string, machine: Machine): string | undefined {
+  return getAncestors(path).find(
+    (directory) => ((machine.stat(directory)?.mode ?? 1) & 0o001) === 0,
+  )
 }
 
-export function fileAccess(files: ServiceFiles, machine: Machine): FileAccess {
+/** Whether the user owns the directory and all of its direct entries. */
+function isOwnedBy(user: string, path: string, machine: Machine): boolean {
+  const uid = lookUpId(user, '/etc/passwd', machine)
+  return ['', ...machine.list(path)].every((name) => machine.stat(join(path, name))?.uid === uid)
+}
+
+function planChown(user: string, path: string): FileAccess['steps'] {
+  return [
+    command('mkdir', '-p', '-m', '700', path),
+    // -P and -h stop chown from following symlinks that the service left in its directory.
+    command('chown', '-R', '-P', '-h', `${user}:${user}`, path),
+  ]
+}
+
+export function planFileAccess(files: ServiceFiles, machine: Machine): FileAccess {
   const { user, cwd, configFile, ownsStateDir } = files
-  const state = files.stateDir === '' ? undefined : machine.real(resolve(cwd, files.stateDir))
-  const all = configFile === undefined ? [] : [configFile, ...files.named]
-  const [config] = all.map((path) => machine.real(resolve(cwd, path)))
+  const state = files.stateDir === '' ? undefined : machine.realPath(resolve(cwd, files.stateDir))
+  const all = configFile === undefined ? [] : [configFile, ...files.referencedFiles]
+  const [config] = all.map((path) => machine.realPath(resolve(cwd, path)))
   // The service controls symlinks in its state directory, so root must not act on paths inside it.
-  const isOfService = (path: string): boolean =>
-    foldersAbove(path).some((folder) => isWithin(machine.real(folder), state))
-  const paths = all.map((path) => resolve(cwd, path)).filter((path) => !isOfService(path))
-  const read = [...new Set(paths.map((path) => machine.real(path)))].filter(
+  const isInStateDir = (path: string): boolean =>
+    getAncestors(path).some((directory) => isWithin(machine.realPath(directory), state))
+  const paths = all.map((path) => resolve(cwd, path)).filter((path) => !isInStateDir(path))
+  const readPaths = [...new Set(paths.map((path) => machine.realPath(path)))].filter(
     (path) => machine.stat(path) !== undefined,
   )
-  const folder = config && dirname(config)
-  const own = folder !== undefined && !SHARED.test(folder) ? folder : undefined
-  const beside = read.filter((path) => dirname(path) === folder || isWithin(path, own))
-  const written = ownsStateDir && state !== undefined ? [state] : []
-  for (const path of written) checkStateDir(path, config, machine)
-
-  const folders = [...beside, ...written].flatMap(foldersAbove).filter((up) => isWithin(up, own))
-  const { steps, notes } = grants({ user, folders: [...new Set(folders)], beside, read }, machine)
-  const covers = [...(own === undefined ? [] : [own]), ...written]
-    .filter((path) => !isHidden(path) && (path === own || !isWithin(path, own)))
-    .flatMap((path) => closedFolderAbove(path, machine) ?? [])
-  const isOutOfSight = (path: string): boolean =>
-    isHidden(path) || covers.some((cover) => isWithin(path, cover))
-  const singles = read.filter((path) => isOutOfSight(path) && !isWithin(path, own))
-  const shown = [...(own !== undefined && isOutOfSight(own) ? [own] : []), ...singles]
-  const withheld = OPERATOR_FILES.flatMap((name) => (own === undefined ? [] : [join(own, name)]))
-    .filter((path) => machine.stat(path) !== undefined && !read.includes(path))
-    .map((path) => `InaccessiblePaths="-${unitPath(path)}"`)
-  const isRelative = [...files.named, files.stateDir].some((path) => /^[^/]/.test(path))
-  const uid = idOf(user, '/etc/passwd', machine)
-  const foreign = written.filter((path) =>
-    ['', ...machine.list(path)].some((name) => machine.stat(join(path, name))?.uid !== uid),
+  const directory = config && dirname(config)
+  const dedicatedDir =
+    directory !== undefined && !SHARED_DIRECTORIES.test(directory) ? directory : undefined
+  const adjustablePaths = readPaths.filter(
+    (path) => dirname(path) === directory || isWithin(path, dedicatedDir),
   )
+  const writablePaths = ownsStateDir && state !== undefined ? [state] : []
+  for (const path of writablePaths) checkStateDir(path, config, machine)
+
+  const directories = [...adjustablePaths, ...writablePaths]
+    .flatMap(getAncestors)
+    .filter((ancestor) => isWithin(ancestor, dedicatedDir))
+  const { steps, notes } = planGroupAccess(
+    { user, directories: [...new Set(directories)], adjustablePaths, readPaths },
+    machine,
+  )
+  const tmpfsMounts = [...(dedicatedDir === undefined ? [] : [dedicatedDir]), ...writablePaths]
+    .filter((path) => !isHidden(path) && (path === dedicatedDir || !isWithin(path, dedicatedDir)))
+    .flatMap((path) => findPrivateAncestor(path, machine) ?? [])
+  const needsBindMount = (path: string): boolean =>
+    isHidden(path) || tmpfsMounts.some((mount) => isWithin(path, mount))
+  const singleFileMounts = readPaths.filter(
+    (path) => needsBindMount(path) && !isWithin(path, dedicatedDir),
+  )
+  const readOnlyMounts = [
+    ...(dedicatedDir !== undefined && needsBindMount(dedicatedDir) ? [dedicatedDir] : []),
+    ...singleFileMounts,
+  ]
+  const inaccessibleDirectives = OPERATOR_FILES.flatMap((name) =>
+    dedicatedDir === undefined ? [] : [join(dedicatedDir, name)],
+  )
+    .filter((path) => machine.stat(path) !== undefined && !readPaths.includes(path))
+    .map((path) => `InaccessiblePaths="-${escapeUnitPath(path)}"`)
+  const isRelative = [...files.referencedFiles, files.stateDir].some((path) => /^[^/]/.test(path))
+  const pathsToChown = writablePaths.filter((path) => !isOwnedBy(user, path, machine))
   return {
-    changesOwners: foreign.length > 0,
-    isConfigAlone: config !== undefined && singles.includes(config),
-    steps: [
-      ...steps,
-      ...foreign.flatMap((path) => [
-        command('mkdir', '-p', '-m', '700', path),
-        // -P and -h stop chown from following symlinks that the service left in its directory.
-        command('chown', '-R', '-P', '-h', `${user}:${user}`, path),
-      ]),
-    ],
+    changesOwners: pathsToChown.length > 0,
+    isConfigFileMounted: config !== undefined && singleFileMounts.includes(config),
+    steps: [...steps, ...pathsToChown.flatMap((path) => planChown(user, path))],
     directives: [
-      ...(isRelative ? [`WorkingDirectory=${unitPath(cwd)}/`] : []),
-      ...[...new Set(covers)].map((path) => `TemporaryFileSystem="${unitPath(path)}:ro"`),
-      ...shown.map((path) => `BindReadOnlyPaths="-${unitPath(path)}"`),
-      ...written.map((path) => `BindPaths="${unitPath(path)}"`),
-      ...withheld,
+      ...(isRelative ? [`WorkingDirectory=${escapeUnitPath(cwd)}/`] : []),
+      ...[...new Set(tmpfsMounts)].map(
+        (path) => `TemporaryFileSystem="${escapeUnitPath(path)}:ro"`,
+      ),
+      ...readOnlyMounts.map((path) => `BindReadOnlyPaths="-${escapeUnitPath(path)}"`),
+      ...writablePaths.map((path) => `BindPaths="${escapeUnitPath(path)}"`),
+      ...inaccessibleDirectives,
     ],
     notes: [
       ...notes,
-      ...singles.map((path) => `${path} is mounted as a single file: restart the service after changing it`),
+      ...singleFileMounts.map(
+        (path) => `${path} is mounted as a single file: restart the service after changing it`,
+      ),
     ],
   }
 }
 
-interface Wanted {
+interface AccessRequest {
   readonly user: string
-  readonly folders: readonly string[]
+  readonly directories: readonly string[]
   /** The subset of `readPaths` whose permissions may be changed. */
-  readonly beside: readonly string[]
-  readonly read: readonly string[]
+  readonly adjustablePaths: readonly string[]
+  readonly readPaths: readonly string[]
 }
 
 /**
  * Plans read access for the service's group, unless that would take access away from another group.
  */
-function grants({ user, folders, beside, read }: Wanted, machine: Machine) {
-  const ownGid = idOf(user, '/etc/group', machine)
+function planGroupAccess(
+  { user, directories, adjustablePaths, readPaths }: AccessRequest,
+  machine: Machine,
+) {
+  const serviceGid = lookUpId(user, '/etc/group', machine)
   const steps: Step[] = []
   const notes: string[] = []
-  for (const path of [...folders, ...read]) {
+  for (const path of [...directories, ...readPaths]) {
     const stat = machine.stat(path)
-    const isFolder = folders.includes(path)
-    if (stat === undefined || (stat.mode & (isFolder ? 0o001 : 0o004)) !== 0) continue
-    const isFree = (stat.mode & 0o070) === 0 || [0, stat.uid, ownGid].includes(stat.gid)
-    if (isFree && (isFolder || beside.includes(path))) {
+    const isDirectory = directories.includes(path)
+    if (stat === undefined || (stat.mode & (isDirectory ? 0o001 : 0o004)) !== 0) continue
+    const canChangeGroup = (stat.mode & 0o070) === 0 || [0, stat.uid, serviceGid].includes(stat.gid)
+    if (canChangeGroup && (isDirectory || adjustablePaths.includes(path))) {
       // With setgid on the directory, a file keeps its group when an editor replaces it.
-      const mode = isFolder ? 'g=rxs' : (stat.mode & 0o100) === 0 ? 'g=r' : 'g=rx'
+      const mode = isDirectory ? 'g=rxs' : (stat.mode & 0o100) === 0 ? 'g=r' : 'g=rx'
       steps.push(command('chgrp', '-h', user, path), command('chmod', mode, path))
-    } else if (stat.gid !== ownGid) {
+    } else if (stat.gid !== serviceGid) {
       notes.push(`${path} keeps its permissions: make sure that the user ${user} can read it`)
     }
   }
@@ -159,18 +187,18 @@ function grants({ user, folders, beside, read }: Wanted, machine: Machine) {
  * Looks up a uid or gid by name in /etc/passwd or /etc/group. Returns NaN if there is no such
  * entry.
  */
-function idOf(name: string, file: string, machine: Machine): number {
+function lookUpId(name: string, file: string, machine: Machine): number {
   const lines = String(machine.read(file) ?? '').split('\n')
   return Number(lines.find((line) => line.startsWith(`${name}:`))?.split(':')[2])
 }
 
 function checkStateDir(state: string, config: string | undefined, machine: Machine): void {
   const names = machine.list(state).filter((name) => name !== 'lost+found')
-  const isOwn =
+  const isDedicated =
     (names.length === 0 || names.some((name) => STATE_FILE.test(name))) &&
     !names.some((name) => OPERATOR_FILES.includes(name)) &&
     !(config !== undefined && isWithin(config, state))
-  if (isOwn) return
+  if (isDedicated) return
   throw new UsageError(
     `state_dir ${state} contains files other than Piko's state, and the service would take ` +
       'ownership of them; use a dedicated directory',
@@ -181,7 +209,7 @@ function checkStateDir(state: string, config: string | undefined, machine: Machi
  * Escapes a path for a unit directive. Rejects special characters, because systemd versions
  * disagree on how to escape them there.
  */
-function unitPath(path: string): string {
+function escapeUnitPath(path: string): string {
   if (!/[\p{Cc}:"\\]/u.test(path)) return path.replaceAll('%', '%%')
   throw new UsageError(
     `a unit cannot refer to ${JSON.stringify(path)}; use a path without control characters, ` +
@@ -190,11 +218,11 @@ function unitPath(path: string): string {
 }
 
 /** Returns the ancestors of a path, excluding the root: `/a/b/c` gives `/a` and `/a/b`. */
-function foldersAbove(path: string): string[] {
+function getAncestors(path: string): string[] {
   const parent = dirname(path)
-  return parent === '/' ? [] : [...foldersAbove(parent), parent]
+  return parent === '/' ? [] : [...getAncestors(parent), parent]
 }
 
-function isWithin(path: string, folder: string | undefined): boolean {
-  return folder !== undefined && (path === folder || path.startsWith(`${folder}/`))
+function isWithin(path: string, directory: string | undefined): boolean {
+  return directory !== undefined && (path === directory || path.startsWith(`${directory}/`))
 }

@@ -6,22 +6,23 @@ export interface Machine {
   /** Follows symlinks. Returns undefined if the file does not exist. */
   stat(path: string): Readonly<Record<'mode' | 'uid' | 'gid', number>> | undefined
   /** Resolves symlinks to give an absolute path. The trailing components need not exist. */
-  real(path: string): string
+  realPath(path: string): string
   /** Lists a directory. Returns an empty list if it does not exist. */
-  list(folder: string): readonly string[]
+  list(directory: string): readonly string[]
   /** Returns undefined if the file cannot be read. */
   read(path: string): Buffer | undefined
 }
 
-export const THIS_MACHINE: Machine = {
-  stat: (path) => attempt(() => statSync(path)),
-  real: (path) =>
-    attempt(() => realpathSync(path)) ?? join(THIS_MACHINE.real(dirname(path)), basename(path)),
-  list: (folder) => attempt(() => readdirSync(folder)) ?? [],
-  read: (path) => attempt(() => readFileSync(path)),
+export const LOCAL_MACHINE: Machine = {
+  stat: (path) => tryOrUndefined(() => statSync(path)),
+  realPath: (path) =>
+    tryOrUndefined(() => realpathSync(path)) ??
+    join(LOCAL_MACHINE.realPath(dirname(path)), basename(path)),
+  list: (directory) => tryOrUndefined(() => readdirSync(directory)) ?? [],
+  read: (path) => tryOrUndefined(() => readFileSync(path)),
 }
 
-function attempt<Result>(call: () => Result): Result | undefined {
+function tryOrUndefined<Result>(call: () => Result): Result | undefined {
   try {
     return call()
   } catch {

@@ -6,8 +6,8 @@ import { run } from '../run.ts'
 import type { Machine } from './machine.ts'
 import { agentNames, installPlan, SERVER_NAMES, type Service } from './service-plan.ts'
 import { uninstallPlan } from './service-plan.ts'
-import { stepsText } from './systemd.ts'
-import { INSTALL_MARK } from './unit-file.ts'
+import { formatSteps } from './systemd.ts'
+import { INSTALL_MARKER } from './unit-file.ts'
 
 /** The home directories of root and of another user. */
 const [ROOT, HOME] = ['/root', join('/home', 'ann')]
@@ -21,7 +21,7 @@ function machineOf(files: Record<string, number | string | [number, number]>): M
       const [mode, gid = 0] = typeof file === 'string' ? [0o644] : [file].flat()
       return file === undefined ? undefined : { mode, uid: 0, gid }
     },
-    real: (path) => path,
+    realPath: (path) => path,
     list: (folder) =>
       Object.keys(files).flatMap((path) =>
         path.startsWith(`${folder}/`) ? [path.slice(folder.length + 1)] : [],
@@ -41,7 +41,7 @@ function planOf(dir: string, files = {}, changes: Partial<Service> = {}, node = 
     variables: new Map(),
     cwd: '/',
     configFile: `${dir}/server.yaml`,
-    named: [`${dir}/public.pem`],
+    referencedFiles: [`${dir}/public.pem`],
     stateDir: `${dir}/state`,
     gracePeriodMs: 120_000,
     ...changes,
@@ -51,7 +51,7 @@ function planOf(dir: string, files = {}, changes: Partial<Service> = {}, node = 
   const changed = steps.flatMap((step) =>
     'command' in step && step.command[0].startsWith('ch') ? [step.command.at(-1)] : [],
   )
-  return { text: stepsText(steps), changed: [...new Set(changed)], notes }
+  return { text: formatSteps(steps), changed: [...new Set(changed)], notes }
 }
 
 describe('the install plan for a node', () => {
@@ -79,20 +79,20 @@ describe('the install plan for a node', () => {
 
   test('files elsewhere, and files of another group, keep their permissions', () => {
     const files = { '/etc/ssl/key': 0o600, '/etc/piko/tls.key': [0o640, 77] }
-    const { changed, notes } = planOf('/etc/piko', files, { named: Object.keys(files) })
+    const { changed, notes } = planOf('/etc/piko', files, { referencedFiles: Object.keys(files) })
     expect(changed).toEqual(['/etc/piko', '/etc/piko/server.yaml', '/etc/piko/state'])
     expect(notes).toHaveLength(2)
   })
 
   test('the service is stopped before file ownership changes', () => {
-    const { text } = planOf('/etc/piko', { [UNIT]: INSTALL_MARK })
+    const { text } = planOf('/etc/piko', { [UNIT]: INSTALL_MARKER })
     expect(text).toMatch(/systemctl stop [^]*chown -R -P -h [^]*systemctl restart/)
     expect(text).not.toContain('before-install')
   })
 
   test('an upgrade lets systemd do the restart', () => {
     const owned = { '/etc/passwd': 'piko-server:x:0:0', '/etc/piko/state': 0o700 }
-    const { text } = planOf('/etc/piko', { [UNIT]: INSTALL_MARK, ...owned })
+    const { text } = planOf('/etc/piko', { [UNIT]: INSTALL_MARKER, ...owned })
     expect(text).not.toMatch(/systemctl stop|chown/)
     expect(text).toMatch(/systemctl restart --no-block piko-server.service\n$/)
   })
@@ -101,7 +101,7 @@ describe('the install plan for a node', () => {
     ['connect.token-file', '', '--connect.token-file'],
     ['environment', 'PIKO_JOIN_KEY="a"\nHTTPS_PROXY="b"\n', 'HTTPS_PROXY'],
   ])('a reinstall does not drop the private copy %s', (name, content, lost) => {
-    const files = { [UNIT]: INSTALL_MARK, [`/etc/piko-server.d/${name}`]: content }
+    const files = { [UNIT]: INSTALL_MARKER, [`/etc/piko-server.d/${name}`]: content }
     expect(() => planOf('/etc/piko', files)).toThrow(`was installed with ${lost}; give`)
     const again = { copies: new Map([[name, '']]), variables: new Map([[lost, 'c']]) }
     expect(planOf('/etc/piko', files, again).text).toContain('restart')
@@ -114,13 +114,16 @@ describe('the install plan for a node', () => {
     expect(text).toMatch(/^mv .*before-install\n[^]*StateDirectory=piko\n/m)
   })
 
-  test.each(['/etc/piko', '/etc', '/var/lib'])('%s is rejected as the state directory', (stateDir) => {
-    const files = { '/var/lib/dpkg': 0o755, '/etc/piko/records.json': '' }
-    expect(() => planOf('/etc/piko', files, { stateDir })).toThrow('a folder of its own')
-  })
+  test.each(['/etc/piko', '/etc', '/var/lib'])(
+    '%s is rejected as the state directory',
+    (stateDir) => {
+      const files = { '/var/lib/dpkg': 0o755, '/etc/piko/records.json': '' }
+      expect(() => planOf('/etc/piko', files, { stateDir })).toThrow('a folder of its own')
+    },
+  )
 
   test('a path cannot inject a line into the unit', () => {
-    expect(() => planOf(`${ROOT}/a\nUser=root`)).toThrow('a unit cannot name')
+    expect(() => planOf(`${ROOT}/a\nUser=root`)).toThrow('a unit cannot refer to')
   })
 
   test.each([
@@ -131,8 +134,8 @@ describe('the install plan for a node', () => {
   })
 
   test('uninstall only removes units that piko install wrote, and keeps the state', () => {
-    const { steps } = uninstallPlan(SERVER_NAMES, machineOf({ [UNIT]: INSTALL_MARK }))
-    expect(stepsText(steps)).toContain(`rm -rf ${UNIT} /etc/piko-server.d\n`)
+    const { steps } = uninstallPlan(SERVER_NAMES, machineOf({ [UNIT]: INSTALL_MARKER }))
+    expect(formatSteps(steps)).toContain(`rm -rf ${UNIT} /etc/piko-server.d\n`)
     expect(() => uninstallPlan(SERVER_NAMES, machineOf({ [UNIT]: '' }))).toThrow('has not made')
   })
 })

@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto'
 import { dirname, join } from 'node:path'
 import { UsageError } from '../usage.ts'
-import { closedFolderAbove, type FileAccess, fileAccess, isHidden } from './file-access.ts'
+import { findPrivateAncestor, type FileAccess, planFileAccess, isHidden } from './file-access.ts'
 import { command, type Machine, type Step } from './machine.ts'
-import { commandWord, INSTALL_MARK, NODE_FOLDER, PROGRAM_PATH, unitFile } from './unit-file.ts'
+import { quoteExecArgument, INSTALL_MARKER, NODE_DIR, PROGRAM_PATH, unitFile } from './unit-file.ts'
 
-export const UNIT_FOLDER = '/etc/systemd/system'
+export const UNIT_DIR = '/etc/systemd/system'
 
 /** The names and paths of one service. They match the units in deploy/systemd. */
 export interface ServiceNames {
@@ -33,16 +33,18 @@ const USER_LENGTH_MAX = 31
 export function agentNames(name: string): ServiceNames {
   if (!/^\w[\w.-]{0,63}$/.test(name)) {
     const rule = 'up to 64 letters, digits, dots, - and _'
-    throw new UsageError(`${JSON.stringify(name)} is not a valid service name; give --name with ${rule}`)
+    throw new UsageError(
+      `${JSON.stringify(name)} is not a valid service name; give --name with ${rule}`,
+    )
   }
   const id = `piko-agent-${name}`
-  const isUser = id.length <= USER_LENGTH_MAX && !id.includes('.')
+  const isValidUserName = id.length <= USER_LENGTH_MAX && !id.includes('.')
   const hash = createHash('sha256').update(name).digest('hex').slice(0, 12)
   return {
     program: 'agent',
     description: `Piko agent ${name}`,
     unit: `piko-agent@${name}.service`,
-    user: isUser ? id : `piko-agent-${hash}`,
+    user: isValidUserName ? id : `piko-agent-${hash}`,
     privateDir: `/etc/${id}.d`,
     stateName: id,
   }
@@ -62,7 +64,7 @@ export interface Service {
   readonly cwd: string
   readonly configFile: string | undefined
   /** The files referenced by the configuration file. */
-  readonly named: readonly string[]
+  readonly referencedFiles: readonly string[]
   /** Empty for an agent that does not enroll. */
   readonly stateDir: string
   readonly gracePeriodMs: number
@@ -87,46 +89,46 @@ export function installPlan(
   service: Service,
   program: ProgramFiles,
   machine: Machine,
-): Plan & Pick<FileAccess, 'isConfigAlone'> {
+): Plan & Pick<FileAccess, 'isConfigFileMounted'> {
   const { names, argv, variables, stateDir, gracePeriodMs } = service
   const { unit, user } = names
-  const unitPath = join(UNIT_FOLDER, unit)
-  const earlier = machine.read(unitPath)?.toString()
-  const isByHand = earlier !== undefined && !earlier.startsWith(INSTALL_MARK)
+  const unitPath = join(UNIT_DIR, unit)
+  const previousUnit = machine.read(unitPath)?.toString()
+  const isHandWritten = previousUnit !== undefined && !previousUnit.startsWith(INSTALL_MARKER)
   const hasDefaultState = stateDir === defaultStateDir(names)
-  if (isByHand && !hasDefaultState) checkEarlierState(service, earlier, machine)
-  const isOwn = earlier !== undefined && !isByHand
-  if (isOwn) checkNothingLost(service, machine)
+  if (isHandWritten && !hasDefaultState) checkPreviousStateDir(service, previousUnit, machine)
+  const isManaged = previousUnit !== undefined && !isHandWritten
+  if (isManaged) checkNothingLost(service, machine)
   const ownsStateDir = stateDir !== '' && !hasDefaultState
-  const files = fileAccess({ ...service, user, ownsStateDir }, machine)
-  const { steps, directives, notes, changesOwners, isConfigAlone } = files
+  const files = planFileAccess({ ...service, user, ownsStateDir }, machine)
+  const { steps, directives, notes, changesOwners, isConfigFileMounted } = files
   const access = [
     ...(hasDefaultState ? [`StateDirectory=${names.stateName}`] : []),
     ...(variables.size > 0 ? [`EnvironmentFile=${join(names.privateDir, 'environment')}`] : []),
     ...directives,
   ]
-  const commandLine = argv.map(commandWord).join(' ')
+  const commandLine = argv.map(quoteExecArgument).join(' ')
   const text = unitFile({ ...names, commandLine, gracePeriodMs, access })
-  const template = join(UNIT_FOLDER, unit.replace(/@.*\./, '@.'))
-  const mayRun = earlier !== undefined || machine.stat(template) !== undefined
-  const saved = `${unitPath}.before-install`
+  const template = join(UNIT_DIR, unit.replace(/@.*\./, '@.'))
+  const mayRun = previousUnit !== undefined || machine.stat(template) !== undefined
+  const backupPath = `${unitPath}.before-install`
   return {
     steps: [
       ...programSteps(program, machine),
       // Stop the service first. It could swap files during the chown, and its dynamic user would
       // prevent the permanent user from being created.
-      ...(mayRun && (!isOwn || changesOwners) ? [command('systemctl', 'stop', unit)] : []),
+      ...(mayRun && (!isManaged || changesOwners) ? [command('systemctl', 'stop', unit)] : []),
       command('systemd-sysusers', '--inline', `u ${user} - "${names.description}"`),
-      ...privateSteps(service),
+      ...privateFileSteps(service),
       ...steps,
-      ...(isByHand ? [command('mv', unitPath, saved)] : []),
-      { file: unitPath, content: `${INSTALL_MARK}\n${text}`, mode: 0o644, isSecret: false },
+      ...(isHandWritten ? [command('mv', unitPath, backupPath)] : []),
+      { file: unitPath, content: `${INSTALL_MARKER}\n${text}`, mode: 0o644, isSecret: false },
       command('systemctl', 'daemon-reload'),
       command('systemctl', 'reenable', unit),
       command('systemctl', 'restart', '--no-block', unit),
     ],
-    isConfigAlone,
-    notes: [...notes, ...(isByHand ? [`the previous unit is kept as ${saved}`] : [])],
+    isConfigFileMounted,
+    notes: [...notes, ...(isHandWritten ? [`the previous unit is kept as ${backupPath}`] : [])],
   }
 }
 
@@ -152,11 +154,20 @@ function checkNothingLost({ names, copies, variables }: Service, machine: Machin
  * Rejects an install that would abandon existing state. The units in deploy/systemd override a
  * node's state_dir, so its state is not in the configured directory.
  */
-function checkEarlierState({ names, stateDir }: Service, earlier: string, machine: Machine): void {
-  const used = defaultStateDir(names)
-  if (!earlier.includes('--state-dir ${STATE_DIRECTORY}') || machine.list(used).length === 0) return
+function checkPreviousStateDir(
+  { names, stateDir }: Service,
+  previousUnit: string,
+  machine: Machine,
+): void {
+  const previousStateDir = defaultStateDir(names)
+  if (
+    !previousUnit.includes('--state-dir ${STATE_DIRECTORY}') ||
+    machine.list(previousStateDir).length === 0
+  )
+    return
   throw new UsageError(
-    `${names.unit} keeps its state in ${used}, and not in ${stateDir}; set state_dir to ${used}`,
+    `${names.unit} keeps its state in ${previousStateDir}, and not in ` +
+      `${stateDir}; set state_dir to ${previousStateDir}`,
   )
 }
 
@@ -166,21 +177,21 @@ function checkEarlierState({ names, stateDir }: Service, earlier: string, machin
  */
 function programSteps({ file, node }: ProgramFiles, machine: Machine): Step[] {
   const isVisible = (path: string): boolean =>
-    !isHidden(path) && closedFolderAbove(path, machine) === undefined
+    !isHidden(path) && findPrivateAncestor(path, machine) === undefined
   const copy = (from: string, to: string): Step[] => [
     command('install', '-D', '-m', '755', from, `${to}.new`),
     command('mv', '-f', `${to}.new`, to),
   ]
-  const isInPlace = machine.real(PROGRAM_PATH) === file && isVisible(file)
+  const isInPlace = machine.realPath(PROGRAM_PATH) === file && isVisible(file)
   const steps = isInPlace ? [] : copy(file, PROGRAM_PATH)
-  const target = join(NODE_FOLDER, 'node')
+  const target = join(NODE_DIR, 'node')
   if (node === undefined || node === target) return steps
   if (!isVisible(node)) return [...steps, ...copy(node, target)]
   // Use a symlink, so that updates to the system's Node take effect.
   return [...steps, command('mkdir', '-p', dirname(target)), command('ln', '-sf', node, target)]
 }
 
-function privateSteps({ names: { privateDir, user }, copies, variables }: Service): Step[] {
+function privateFileSteps({ names: { privateDir, user }, copies, variables }: Service): Step[] {
   const lines = Array.from(
     variables,
     ([name, value]) => `${name}="${value.replaceAll(/["\\`$]/g, String.raw`\$&`)}"\n`,
@@ -203,8 +214,8 @@ function privateSteps({ names: { privateDir, user }, copies, variables }: Servic
  * other services may use.
  */
 export function uninstallPlan({ unit, privateDir }: ServiceNames, machine: Machine): Plan {
-  const unitPath = join(UNIT_FOLDER, unit)
-  if (machine.read(unitPath)?.toString().startsWith(INSTALL_MARK) !== true) {
+  const unitPath = join(UNIT_DIR, unit)
+  if (machine.read(unitPath)?.toString().startsWith(INSTALL_MARKER) !== true) {
     throw new UsageError(`${unit} was not installed by piko install on this machine`)
   }
   const steps = [

@@ -1,12 +1,12 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { setTimeout as wait } from 'node:timers/promises'
-import { shellWord } from '../../std/shell-word.ts'
+import { shellQuote } from '../../std/shell-quote.ts'
 import { READY_STATUS } from '../notify-systemd.ts'
 import type { Step } from './machine.ts'
 
 /** How long to wait for a tunnel. An agent that has none by then needs the operator's attention. */
-const CONNECT_MS = 20_000
+const CONNECT_TIMEOUT_MS = 20_000
 const POLL_MS = 200
 const LOG_LINES = 20
 
@@ -24,9 +24,9 @@ export function checkSystemd(): void {
 }
 
 /** Formats the steps as shell commands, omitting secrets. */
-export function stepsText(steps: readonly Step[]): string {
+export function formatSteps(steps: readonly Step[]): string {
   const texts = steps.map((step) => {
-    if ('command' in step) return `${step.command.map(shellWord).join(' ')}\n`
+    if ('command' in step) return `${step.command.map(shellQuote).join(' ')}\n`
     const head = `# write ${step.file}, mode ${step.mode.toString(8)}`
     if (step.isSecret) return `${head}; its content is not shown\n`
     return `${head}:\n${String(step.content).replaceAll(/^(?=.)/gm, '    ')}`
@@ -39,20 +39,20 @@ export function applySteps(steps: readonly Step[]): void {
   process.umask(0o022)
   for (const step of steps) {
     if ('command' in step) {
-      outputOf(step.command)
+      runCommand(step.command)
       continue
     }
-    const draft = `${step.file}.new`
-    rmSync(draft, { force: true })
-    writeFileSync(draft, step.content, { mode: step.mode, flag: 'wx', flush: true })
-    renameSync(draft, step.file)
+    const tempPath = `${step.file}.new`
+    rmSync(tempPath, { force: true })
+    writeFileSync(tempPath, step.content, { mode: step.mode, flag: 'wx', flush: true })
+    renameSync(tempPath, step.file)
   }
 }
 
 /** Returns the unit's properties from `systemctl show`. `InvocationID` changes on every start. */
-export function stateOf(unit: string): Readonly<Record<string, string | undefined>> {
+export function getUnitState(unit: string): Readonly<Record<string, string | undefined>> {
   const show = ['systemctl', 'show', '--property=SubState,StatusText,InvocationID,Job', unit]
-  const pairs = [...outputOf(show).matchAll(/^(\w+)=(.*)$/gm)]
+  const pairs = [...runCommand(show).matchAll(/^(\w+)=(.*)$/gm)]
   return Object.fromEntries(pairs.map(([, name = '', value]) => [name, value]))
 }
 
@@ -60,21 +60,21 @@ export function stateOf(unit: string): Readonly<Record<string, string | undefine
  * Waits for the outcome of the unit's next start after `previousInvocationId`. systemd's own
  * timeouts bound the stop and the start.
  */
-export async function outcomeOf(
+export async function waitForStart(
   unit: string,
-  earlier: string | undefined,
+  previousInvocationId: string | undefined,
 ): Promise<'ready' | 'ended' | 'waiting'> {
   let deadlineMs = Number.POSITIVE_INFINITY
-  let started: string | undefined
+  let startedInvocationId: string | undefined
   for (; performance.now() < deadlineMs; await wait(POLL_MS)) {
-    const { SubState: state = '', StatusText, InvocationID, Job } = stateOf(unit)
+    const { SubState: state = '', StatusText, InvocationID, Job } = getUnitState(unit)
     if (Job === '' && /^(dead|failed|auto-restart)/.test(state)) return 'ended'
-    if (InvocationID === earlier || InvocationID === '') continue
-    started ??= InvocationID
-    if (started !== InvocationID) return 'ended'
+    if (InvocationID === previousInvocationId || InvocationID === '') continue
+    startedInvocationId ??= InvocationID
+    if (startedInvocationId !== InvocationID) return 'ended'
     if (state !== 'running') continue
     if (StatusText === READY_STATUS) return 'ready'
-    deadlineMs = Math.min(deadlineMs, performance.now() + CONNECT_MS)
+    deadlineMs = Math.min(deadlineMs, performance.now() + CONNECT_TIMEOUT_MS)
   }
   return 'waiting'
 }
@@ -83,16 +83,16 @@ export async function outcomeOf(
  * Returns the unit's last journal lines since the given time, including systemd's messages about
  * it.
  */
-export function logOf(unit: string, sinceMs: number): string {
+export function readUnitLog(unit: string, sinceMs: number): string {
   spawnSync('journalctl', ['--sync'])
   const since = `--since=@${(sinceMs / 1_000).toFixed(3)}`
-  const lines = outputOf(['journalctl', `--unit=${unit}`, since, '--output=cat', '--quiet'])
+  const lines = runCommand(['journalctl', `--unit=${unit}`, since, '--output=cat', '--quiet'])
   return lines.trimEnd().split('\n').slice(-LOG_LINES).join('\n')
 }
 
-function outputOf([file = '', ...args]: readonly string[]): string {
+function runCommand([file = '', ...args]: readonly string[]): string {
   const { status, stdout, stderr, error } = spawnSync(file, args, { encoding: 'utf8' })
   if (status === 0) return stdout
-  const line = [file, ...args].map(shellWord).join(' ')
+  const line = [file, ...args].map(shellQuote).join(' ')
   throw new Error(`${line} failed: ${error?.message ?? stderr.trim()}`)
 }

@@ -5,10 +5,10 @@ export const PROGRAM_PATH = '/usr/local/bin/piko'
 /**
  * Holds the Node binary that `piko install` ran with. The program's shebang finds it through PATH.
  */
-export const NODE_FOLDER = '/usr/local/lib/piko'
+export const NODE_DIR = '/usr/local/lib/piko'
 
 /** The first line of each unit that `piko install` writes. */
-export const INSTALL_MARK =
+export const INSTALL_MARKER =
   '# Written by piko install, which replaces this file. Make changes with systemctl edit.'
 
 export interface UnitOptions {
@@ -25,7 +25,7 @@ export interface UnitOptions {
 /** Extra time after the grace period for the program to save its state and exit. */
 const STOP_MARGIN_S = 10
 
-const OF_PROGRAM: Readonly<Record<UnitOptions['program'], string>> = {
+const PROGRAM_DIRECTIVES: Readonly<Record<UnitOptions['program'], string>> = {
   server: `# Allow binding privileged ports: 443, 80, and 53 for acme.dns.bind_addr.
 AmbientCapabilities=CAP_NET_BIND_SERVICE
 CapabilityBoundingSet=CAP_NET_BIND_SERVICE`,
@@ -51,7 +51,7 @@ Type=notify
 NotifyAccess=all
 ExecStart=${PROGRAM_PATH} ${commandLine}
 ExecReload=/bin/kill -HUP $MAINPID
-Environment=PATH=${NODE_FOLDER}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+Environment=PATH=${NODE_DIR}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 Restart=always
 RestartSec=1s
 TimeoutStartSec=5min
@@ -63,7 +63,7 @@ LimitNOFILE=65536
 # If this user does not exist, systemd allocates it for as long as the service runs.
 User=${user}
 DynamicUser=yes
-${[...access, OF_PROGRAM[program]].join('\n')}
+${[...access, PROGRAM_DIRECTIVES[program]].join('\n')}
 NoNewPrivileges=yes
 ProtectSystem=strict
 ProtectHome=tmpfs
@@ -96,11 +96,14 @@ WantedBy=multi-user.target
 /**
  * Quotes a string as one ExecStart argument, where `%` and `$` are expanded (systemd.service(5)).
  */
-export function commandWord(text: string): string {
+export function quoteExecArgument(text: string): string {
   if (/^[\w.:/=,-]+$/.test(text)) return text
   const escaped = text
     .replaceAll(/["\\]/g, String.raw`\$&`)
     .replaceAll(/[%$]/g, '$&$&')
-    .replaceAll(/\p{Cc}/gu, (sign) => `\\u${sign.charCodeAt(0).toString(16).padStart(4, '0')}`)
+    .replaceAll(
+      /\p{Cc}/gu,
+      (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
+    )
   return `"${escaped}"`
 }

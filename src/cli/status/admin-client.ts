@@ -1,11 +1,11 @@
 import { AdminPort, type AdminRequest, type AdminResponse } from '../../sdk/admin/admin-port.ts'
 import { CodedError, describeError, errorCode, toError } from '../../std/errors.ts'
-import { portOfError, portWithDefault } from '../../net/http/port-routes.ts'
-import { errorText } from '../../net/outbound/dial-error.ts'
+import { inferPortFromError, describePort } from '../../net/http/port-routes.ts'
+import { parseErrorBody } from '../../net/outbound/dial-error.ts'
 import { formatDuration } from '../../std/duration.ts'
-import { jsonOf } from '../../std/shape.ts'
+import { tryParseJson } from '../../std/shape.ts'
 import { loadClientTls } from '../../net/tls/client-tls-files.ts'
-import { inPlace } from '../../net/tls/tls-error.ts'
+import { withSectionPrefix } from '../../net/tls/tls-error.ts'
 import { explainTlsFailure } from '../../net/tls/explain-failure.ts'
 import type { AdminConfig, StatusTarget } from './settings.ts'
 
@@ -18,45 +18,50 @@ class AdminError extends CodedError<'request'> {
 
 /** A status page could not be fetched. */
 export class StatusError extends AdminError {
-  constructor(what: string, reason: string, options?: ErrorOptions) {
-    super('request', `failed to get ${what}: request: ${reason}`, options)
+  constructor(operation: string, reason: string, options?: ErrorOptions) {
+    super('request', `failed to get ${operation}: request: ${reason}`, options)
   }
 }
 
 /** A request for one status page. */
-export interface StatusQuestion {
+export interface StatusRequest {
   /** The page's name in error messages, e.g. `cluster nodes`. */
-  readonly what: string
+  readonly operation: string
   /** The path relative to `/status/`, already percent-encoded. */
   readonly path: string
   /** The message to show for a 404. */
   readonly notFound?: string
   /** If true, a 404 yields undefined instead of an error, because older nodes lack the page. */
-  readonly isNew?: boolean
+  readonly isOptional?: boolean
 }
 
 /** Requests a status page from a node's admin port. Rejects with a StatusError. */
-export async function askStatus(config: StatusTarget, question: StatusQuestion): Promise<unknown> {
-  const { what, path } = question
+export async function fetchStatus(
+  config: StatusTarget,
+  statusRequest: StatusRequest,
+): Promise<unknown> {
+  const { operation, path } = statusRequest
   const request = { path: `status/${path}`, query: { forward: config.forward || undefined } }
-  const response = await exchange(config, request, (reason) => new StatusError(what, reason))
+  const response = await exchange(config, request, (reason) => new StatusError(operation, reason))
   if (response.status !== 200) {
-    if (response.status === 404 && question.isNew === true) return undefined
-    const hint = explainStatus(response, config, question)
-    throw new StatusError(what, `bad status: ${response.status}${hint}`)
+    if (response.status === 404 && statusRequest.isOptional === true) return undefined
+    const hint = explainStatus(response, config, statusRequest)
+    throw new StatusError(operation, `bad status: ${response.status}${hint}`)
   }
   try {
     return JSON.parse(response.text) as unknown
   } catch (cause) {
     const url = config.server.url
-    throw new StatusError(what, `${url} is not an admin port: the response is not JSON`, { cause })
+    throw new StatusError(operation, `${url} is not an admin port: the response is not JSON`, {
+      cause,
+    })
   }
 }
 
 /** A call to the admin API (docs/reference/api.md). */
 export interface ApiCall {
   /** Describes the call in error messages, e.g. `drain node "n2"`. */
-  readonly what: string
+  readonly operation: string
   readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
   /** The path relative to `/api/v1/`, already percent-encoded. */
   readonly path: string
@@ -67,28 +72,29 @@ export interface ApiCall {
 
 /** Calls the admin API and resolves with the parsed JSON response. Rejects with an AdminError. */
 export async function callApi(config: AdminConfig, call: ApiCall): Promise<unknown> {
-  const { what, method, body = {} } = call
+  const { operation, method, body = {} } = call
   const query = Object.fromEntries(Object.entries(call.query ?? {}).filter(([, v]) => v !== ''))
   const request = { method, path: `api/v1/${call.path}`, query, ...(method !== 'GET' && { body }) }
-  const failed = (reason: string) => new AdminError('request', `failed to ${what}: ${reason}`)
-  const response = await exchange(config, request, failed)
-  const parsed = jsonOf(response.text)
+  const createError = (reason: string) =>
+    new AdminError('request', `failed to ${operation}: ${reason}`)
+  const response = await exchange(config, request, createError)
+  const parsed = tryParseJson(response.text)
   if (response.status === 200 && parsed !== undefined) return parsed
   const reason = explainRefusal(response, config)
-  if (reason !== '') throw failed(reason)
-  const advice = 'it is an older node, or not an admin port'
-  throw failed(`${config.server.url} has no API (status ${response.status}): ${advice}`)
+  if (reason !== '') throw createError(reason)
+  const hint = 'it is an older node, or not an admin port'
+  throw createError(`${config.server.url} has no API (status ${response.status}): ${hint}`)
 }
 
 /**
  * Builds the connection target from a command's settings. Throws a TlsError if the TLS files are
  * unusable.
  */
-export function adminTargetOf({ server, token, tls }: AdminConfig) {
+export function toAdminTarget({ server, token, tls }: AdminConfig) {
   return {
     url: new URL(server.url),
     token: token.reveal(),
-    tls: inPlace('tls', () => loadClientTls(tls)),
+    tls: withSectionPrefix('tls', () => loadClientTls(tls)),
     timeoutMs: TIMEOUT_MS,
   }
 }
@@ -100,21 +106,21 @@ export function adminTargetOf({ server, token, tls }: AdminConfig) {
 async function exchange(
   config: AdminConfig,
   request: AdminRequest,
-  failed: (reason: string) => Error,
+  createError: (reason: string) => Error,
 ): Promise<AdminResponse> {
   const { url } = config.server
-  const target = adminTargetOf(config)
+  const target = toAdminTarget(config)
   const signal = AbortSignal.timeout(TIMEOUT_MS)
   const response = await new AdminPort(target).exchange(request, signal).catch((error: unknown) => {
     // Do not set `cause`, because the reason already includes its message.
-    throw failed(
+    throw createError(
       signal.aborted
         ? `${url} did not respond within ${formatDuration(TIMEOUT_MS)}`
         : explainFailure(url, toError(error), target.tls.hasCertificate),
     )
   })
   const wrongPort = response.status === 200 ? undefined : explainWrongPort(response, url)
-  if (wrongPort !== undefined) throw failed(wrongPort)
+  if (wrongPort !== undefined) throw createError(wrongPort)
   return response
 }
 
@@ -148,18 +154,18 @@ export function failureCode(cause: unknown): string | undefined {
  * Returns an explanation if the response came from a node's non-admin port, otherwise undefined.
  */
 export function explainWrongPort(response: AdminResponse, url: string): string | undefined {
-  const port = portOfError({ ...response, error: reasonOf(response.text) })
+  const port = inferPortFromError({ ...response, error: parseErrorMessage(response.text) })
   if (port === undefined) return undefined
-  const advice = `set --server.url to its ${portWithDefault('admin')}`
-  return `${url} is the ${port} port of a Piko node; ${advice}`
+  const hint = `set --server.url to its ${describePort('admin')}`
+  return `${url} is the ${port} port of a Piko node; ${hint}`
 }
 
 function explainStatus(
   response: AdminResponse,
   config: StatusTarget,
-  question: StatusQuestion,
+  statusRequest: StatusRequest,
 ): string {
-  if (response.status === 404) return explain404(config, question)
+  if (response.status === 404) return explain404(config, statusRequest)
   const reason = explainRefusal(response, config)
   return reason === '' ? '' : ` (${reason})`
 }
@@ -169,22 +175,22 @@ function explainStatus(
  * neither.
  */
 function explainRefusal({ status, text }: AdminResponse, { token }: AdminConfig): string {
-  const reason = reasonOf(text)
-  const wantsToken = status === 401 && !token.isSet
-  const advice = wantsToken ? 'set PIKO_ADMIN_TOKEN, or give a token with --token-file' : ''
-  return [reason, advice].filter((part) => part !== '').join('; ')
+  const reason = parseErrorMessage(text)
+  const needsToken = status === 401 && !token.isSet
+  const hint = needsToken ? 'set PIKO_ADMIN_TOKEN, or give a token with --token-file' : ''
+  return [reason, hint].filter((part) => part !== '').join('; ')
 }
 
 /** Anything longer is not a Piko error message. */
 const ERROR_CHARACTERS_MAX = 1_000
 
 /** Extracts the `error` property of a JSON error response. Returns '' if there is none. */
-function reasonOf(text: string): string {
-  const error = errorText(text) ?? ''
+function parseErrorMessage(text: string): string {
+  const error = parseErrorBody(text) ?? ''
   return error.length <= ERROR_CHARACTERS_MAX ? error.replaceAll(/\p{Cc}/gu, '') : ''
 }
 
-function explain404({ forward }: StatusTarget, { notFound }: StatusQuestion): string {
+function explain404({ forward }: StatusTarget, { notFound }: StatusRequest): string {
   const reasons = [
     ...(forward === '' ? [] : [`no node ${JSON.stringify(forward)} to forward to`]),
     ...(notFound === undefined ? [] : [notFound]),

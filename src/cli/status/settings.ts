@@ -14,7 +14,7 @@ const adminPort = {
         required: true,
         help:
           'Admin port of any node in the cluster. The HTTPS_PROXY, HTTP_PROXY and NO_PROXY ' +
-            'environment variables select the HTTP proxy.',
+          'environment variables select the HTTP proxy.',
       }),
     },
     { help: 'The node to query.' },

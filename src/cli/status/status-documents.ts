@@ -56,17 +56,17 @@ interface UpstreamStatus {
 /** Go's zero time, which the Go Piko reports for a node that does not expire. */
 const NO_EXPIRY = '0001-01-01T00:00:00Z'
 /** Matches the RFC 3339 timestamps that nodes report. */
-const TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{1,9})?(Z|[+-]\d\d:\d\d)$/
+const RFC3339_TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{1,9})?(Z|[+-]\d\d:\d\d)$/
 
 export function clusterNodesDocument(
   nodes: readonly ClusterNodeSummary[],
   status: string,
 ): StatusDocument {
-  const shown = byId(nodes.filter((node) => status === 'all' || node.status === status))
+  const sortedNodes = sortById(nodes.filter((node) => status === 'all' || node.status === status))
   return {
-    value: { nodes: shown },
+    value: { nodes: sortedNodes },
     headings: ['ID', 'STATUS', 'PROXY', 'ADMIN', 'ENDPOINTS', 'UPSTREAMS'],
-    rows: shown.map((node) => [
+    rows: sortedNodes.map((node) => [
       node.id,
       node.status,
       node.proxy_addr,
@@ -79,18 +79,18 @@ export function clusterNodesDocument(
 
 /** Builds the output for one node. The table lists its endpoints. */
 export function clusterNodeDocument(node: ClusterNodeDetail): StatusDocument {
-  const endpoints = byName(node.endpoints ?? {})
+  const endpoints = sortedEntries(node.endpoints ?? {})
   const value = { ...node, endpoints: new Map(endpoints) }
   return { value, headings: ['ENDPOINT', 'UPSTREAMS'], rows: endpoints }
 }
 
 export function gossipNodesDocument(nodes: readonly GossipNodeStatus[]): StatusDocument {
-  const shown = byId(nodes)
+  const sortedNodes = sortById(nodes)
   return {
-    value: { nodes: shown.map(gossipMetadata) },
+    value: { nodes: sortedNodes.map(gossipMetadata) },
     endsWithEmptyLine: true,
     headings: ['ID', 'ADDRESS', 'VERSION', 'UNREACHABLE', 'LEFT', 'EXPIRY'],
-    rows: shown.map(({ id, addr, version, unreachable, left, expiry = NO_EXPIRY }) => [
+    rows: sortedNodes.map(({ id, addr, version, unreachable, left, expiry = NO_EXPIRY }) => [
       id,
       addr,
       version,
@@ -123,18 +123,18 @@ export function gossipNodeDocument(node: GossipNodeDetail): StatusDocument {
 }
 
 function gossipMetadata({ id, addr, version, left, unreachable, expiry }: GossipNodeStatus) {
-  const time = TIME.test(expiry ?? '') ? new Timestamp(expiry as string) : expiry
+  const time = RFC3339_TIME.test(expiry ?? '') ? new Timestamp(expiry as string) : expiry
   return { id, addr, version, left, unreachable, expiry: time }
 }
 
 export function endpointsDocument(counts: EndpointCounts): StatusDocument {
-  const rows = byName(counts)
+  const rows = sortedEntries(counts)
   return { value: new Map(rows), headings: ['ENDPOINT', 'UPSTREAMS'], rows }
 }
 
 /** Builds the verbose output, with one table row per upstream. */
 export function upstreamsDocument(upstreams: EndpointUpstreams): StatusDocument {
-  const endpoints = byName(upstreams)
+  const endpoints = sortedEntries(upstreams)
   return {
     value: new Map(endpoints),
     headings: ['ENDPOINT', 'UPSTREAM', 'AFFINITY', 'SHARE'],
@@ -154,16 +154,16 @@ export function upstreamsDocument(upstreams: EndpointUpstreams): StatusDocument 
  * documentation.
  */
 export function proxyEndpointsDocument(upstreams: EndpointUpstreams): StatusDocument {
-  const addresses = byName(upstreams).map(
+  const addresses = sortedEntries(upstreams).map(
     ([id, connected]) => [id, connected.map(({ remote_addr: address }) => address)] as const,
   )
   return { ...upstreamsDocument(upstreams), value: { endpoints: new Map(addresses) } }
 }
 
-function byId<Node extends { readonly id: string }>(nodes: readonly Node[]): Node[] {
+function sortById<Node extends { readonly id: string }>(nodes: readonly Node[]): Node[] {
   return [...nodes].sort((a, b) => compareNaturally(a.id, b.id))
 }
 
-function byName<Value>(record: Readonly<Record<string, Value>>): [string, Value][] {
+function sortedEntries<Value>(record: Readonly<Record<string, Value>>): [string, Value][] {
   return Object.entries(record).sort(([a], [b]) => compareNaturally(a, b))
 }

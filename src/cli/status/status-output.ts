@@ -57,7 +57,7 @@ export function renderStatus(document: StatusDocument, format: OutputFormat): st
       return quoted + end
     }
     case 'json':
-      return `${JSON.stringify(document.value, plainObject, 2)}\n`
+      return `${JSON.stringify(document.value, mapToObjectReplacer, 2)}\n`
     case 'table':
       return textTable(document.headings, document.rows)
     default:
@@ -70,25 +70,29 @@ export function renderStatus(document: StatusDocument, format: OutputFormat): st
  * reported as warnings.
  */
 export function renderResult(result: object, format: OutputFormat): string {
-  const members = Object.entries(result).filter(([name]) => name !== 'missing_nodes')
-  const headings = members.map(([name]) => name.replaceAll('_', ' ').toUpperCase())
-  const row = members.map(([, value]) => value as TableRow[number])
+  const properties = Object.entries(result).filter(([name]) => name !== 'missing_nodes')
+  const headings = properties.map(([name]) => name.replaceAll('_', ' ').toUpperCase())
+  const row = properties.map(([, value]) => value as TableRow[number])
   return renderStatus({ value: result, headings, rows: [row] }, format)
 }
 
-function plainObject(_key: string, value: unknown): unknown {
+function mapToObjectReplacer(_key: string, value: unknown): unknown {
   return value instanceof Map ? Object.fromEntries(value) : value
 }
 
 /** The response to a write. Only writes of shared records have these properties. */
-interface Outcome {
+interface WriteResult {
   readonly durable?: boolean
   readonly missing_nodes?: readonly MissingNode[] | undefined
   readonly warnings?: readonly string[] | undefined
 }
 
 /** Yields warnings for standard error if a write may be lost or has not reached every node. */
-export function* writeWarnings({ durable, missing_nodes: missing = [], warnings = [] }: Outcome) {
+export function* writeWarnings({
+  durable,
+  missing_nodes: missing = [],
+  warnings = [],
+}: WriteResult) {
   for (const warning of warnings) yield `piko: warning: ${warning}\n`
   if (durable === false) {
     yield (

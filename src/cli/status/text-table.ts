@@ -13,7 +13,7 @@ const GAP = '   '
  * a terminal would interpret them.
  */
 export function textTable(headings: readonly string[], rows: readonly TableRow[]): string {
-  const cells = rows.map((row) => row.map(printable))
+  const cells = rows.map((row) => row.map(formatCell))
   const widths = headings.map((heading, column) =>
     cells.reduce((widest, row) => Math.max(widest, width(row[column] ?? '')), width(heading)),
   )
@@ -32,12 +32,12 @@ export function textTable(headings: readonly string[], rows: readonly TableRow[]
 }
 
 /** Formats a value as a single printable line, or '-' if it is empty. */
-export function printable(value: TableRow[number]): string {
+export function formatCell(value: TableRow[number]): string {
   if (value === null || value === '') return '-'
-  return String(value).replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, escaped)
+  return String(value).replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, escapeCharacter)
 }
 
-function escaped(character: string): string {
+function escapeCharacter(character: string): string {
   return `\\u{${(character.codePointAt(0) as number).toString(16)}}`
 }
 

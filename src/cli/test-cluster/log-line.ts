@@ -1,4 +1,4 @@
-import { jsonOf } from '../../std/shape.ts'
+import { tryParseJson } from '../../std/shape.ts'
 
 /** A line of a program's log. `fields` is empty unless the line is JSON. */
 export interface LogLine {
@@ -8,7 +8,7 @@ export interface LogLine {
 
 export function parseLogLine(text: string): LogLine {
   // Output from before the logger starts is plain text.
-  const fields = jsonOf(text)
+  const fields = tryParseJson(text)
   return { text, fields: typeof fields === 'object' ? { ...fields } : {} }
 }
 
@@ -16,7 +16,7 @@ export function parseLogLine(text: string): LogLine {
  * Formats a log line compactly: `GET / 200 in 1.2ms` for a request, otherwise the message and its
  * fields.
  */
-export function briefly({ text, fields }: LogLine): string {
+export function summarizeLogLine({ text, fields }: LogLine): string {
   const { level, ts: _ts, subsystem: _subsystem, msg, request, ...rest } = fields
   if (typeof msg !== 'string') return text
   if (typeof request === 'object' && request !== null) {

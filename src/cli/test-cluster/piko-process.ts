@@ -9,7 +9,7 @@ import type { LogLine } from './log-line.ts'
 const ERROR_PREFIX = 'piko: '
 
 /** How long a process may take to shut down before it is killed. */
-const STOP_MAX_MS = 8_000
+const STOP_TIMEOUT_MS = 8_000
 
 /** A `piko` process exited unexpectedly. The message is its fatal error, if it printed one. */
 export class PikoEndedError extends Error {
@@ -39,9 +39,9 @@ export class PikoProcess {
     this.child = spawn(program, args, { detached: true, stdio: [...stdio] })
     this.lines.setMaxListeners(0)
     for (const input of [this.child.stdout, this.child.stderr]) {
-      if (input !== null) createInterface({ input }).on('line', (text) => this.heard(text))
+      if (input !== null) createInterface({ input }).on('line', (text) => this.handleLine(text))
     }
-    this.ended = this.waitForEnd()
+    this.ended = this.waitForExit()
     process.once('exit', this.kill)
   }
 
@@ -58,19 +58,19 @@ export class PikoProcess {
    * Resolves once this message has been logged `times` more times. Rejects if the process exits
    * first.
    */
-  async logged(message: string, times = 1): Promise<LogLine> {
-    let missing = times
-    return this.line((line) => {
-      if (line.fields['msg'] === message) missing -= 1
-      return missing === 0
+  async waitForMessage(message: string, times = 1): Promise<LogLine> {
+    let remaining = times
+    return this.waitForLine((line) => {
+      if (line.fields['msg'] === message) remaining -= 1
+      return remaining === 0
     })
   }
 
   /** Resolves with the next line that matches `predicate`. Rejects if the process exits first. */
-  async line(fits: (line: LogLine) => boolean): Promise<LogLine> {
+  async waitForLine(predicate: (line: LogLine) => boolean): Promise<LogLine> {
     return new Promise((resolve, reject) => {
       this.lines.on('line', (line) => {
-        if (fits(line)) resolve(line)
+        if (predicate(line)) resolve(line)
       })
       void this.ended.then(reject)
     })
@@ -79,7 +79,7 @@ export class PikoProcess {
   /** Stops the process and waits for it to exit, killing it after a timeout. */
   async stop(): Promise<void> {
     this.child.kill('SIGTERM')
-    const timer = setTimeout(this.kill, STOP_MAX_MS)
+    const timer = setTimeout(this.kill, STOP_TIMEOUT_MS)
     await this.ended
     clearTimeout(timer)
   }
@@ -88,18 +88,18 @@ export class PikoProcess {
     this.child.kill('SIGKILL')
   }
 
-  private heard(text: string): void {
+  private handleLine(text: string): void {
     const line = parseLogLine(text)
     // A fatal error becomes the message of the error that `ended` resolves with.
     if (line.text.startsWith(ERROR_PREFIX)) this.fatalError = line.text.slice(ERROR_PREFIX.length)
     else this.lines.emit('line', line)
   }
 
-  private async waitForEnd(): Promise<PikoEndedError> {
+  private async waitForExit(): Promise<PikoEndedError> {
     // Unlike 'exit', 'close' fires after all output has been read.
     const [code, signal] = (await once(this.child, 'close')) as [number | null, string | null]
     process.off('exit', this.kill)
-    const how = signal === null ? `exit code ${code}` : signal
-    return new PikoEndedError(this.fatalError ?? `${this.name} ended unexpectedly (${how})`)
+    const exitReason = signal === null ? `exit code ${code}` : signal
+    return new PikoEndedError(this.fatalError ?? `${this.name} ended unexpectedly (${exitReason})`)
   }
 }

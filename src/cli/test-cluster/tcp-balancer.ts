@@ -28,13 +28,13 @@ export class TcpBalancer {
     this.targets = targets
     this.policy = policy
     this.server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => {
-      this.accepted(client)
+      this.handleConnection(client)
     })
   }
 
   /** Starts listening. `portName` is used in error messages. Rejects with a ListenError. */
-  async listen(address: HostPort, what: string): Promise<HostPort> {
-    return listen(this.server, address, what)
+  async listen(address: HostPort, portName: string): Promise<HostPort> {
+    return listen(this.server, address, portName)
   }
 
   get port(): number {
@@ -48,35 +48,35 @@ export class TcpBalancer {
     await closed
   }
 
-  private accepted(client: Socket): void {
+  private handleConnection(client: Socket): void {
     this.clients.add(client)
     client.on('error', () => client.destroy())
     client.once('close', () => this.clients.delete(client))
-    this.tryNext(client, this.inOrder())
+    this.tryNext(client, this.orderTargets())
   }
 
   /** Returns the targets in the order to try them. */
-  private inOrder(): readonly HostPort[] {
+  private orderTargets(): readonly HostPort[] {
     const targets = this.targets()
     this.next = (this.next + 1) % Math.max(1, targets.length)
-    const turned = [...targets.slice(this.next), ...targets.slice(0, this.next)]
-    if (this.policy === 'round-robin') return turned
-    return turned.sort((a, b) => this.countOf(a) - this.countOf(b))
+    const rotated = [...targets.slice(this.next), ...targets.slice(0, this.next)]
+    if (this.policy === 'round-robin') return rotated
+    return rotated.sort((a, b) => this.getConnectionCount(a) - this.getConnectionCount(b))
   }
 
-  private countOf({ port }: HostPort): number {
+  private getConnectionCount({ port }: HostPort): number {
     return this.counts.get(port) ?? 0
   }
 
-  private tryNext(client: Socket, [target, ...others]: readonly HostPort[]): void {
+  private tryNext(client: Socket, [target, ...remainingTargets]: readonly HostPort[]): void {
     if (target === undefined || client.destroyed) {
       client.resetAndDestroy()
       return
     }
     const upstream = connect({ ...target, allowHalfOpen: true, noDelay: true })
-    const failed = (): void => this.tryNext(client, others)
-    this.counts.set(target.port, this.countOf(target) + 1)
-    upstream.once('close', () => this.counts.set(target.port, this.countOf(target) - 1))
+    const failed = (): void => this.tryNext(client, remainingTargets)
+    this.counts.set(target.port, this.getConnectionCount(target) + 1)
+    upstream.once('close', () => this.counts.set(target.port, this.getConnectionCount(target) - 1))
     upstream.once('error', failed)
     upstream.once('connect', () => {
       upstream.off('error', failed)

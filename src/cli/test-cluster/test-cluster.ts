@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { formatDuration } from '../../std/duration.ts'
 import { CodedError } from '../../std/errors.ts'
 import type { HostPort } from '../../std/host-port.ts'
-import { briefly } from './log-line.ts'
+import { summarizeLogLine } from './log-line.ts'
 import type { LogLine } from './log-line.ts'
 import { PikoProcess } from './piko-process.ts'
 import { TcpBalancer } from './tcp-balancer.ts'
@@ -44,7 +44,7 @@ interface ClusterNode {
 export class TestCluster {
   private config: TestClusterConfig
   private readonly program: readonly [string, ...string[]]
-  private readonly say: (line: string) => void
+  private readonly printLine: (line: string) => void
   private nodes: ClusterNode[] = []
   private startedCount = 0
   /** The cluster secret. It lets nodes act on each other's behalf, e.g. to drain another node. */
@@ -61,12 +61,15 @@ export class TestCluster {
   constructor(
     config: TestClusterConfig,
     program: readonly [string, ...string[]],
-    say: (line: string) => void,
+    printLine: (line: string) => void,
   ) {
     this.config = config
     this.program = program
-    this.say = say
-    this.balancers = PORTS.map((name) => [name, new TcpBalancer(() => this.ready(name))])
+    this.printLine = printLine
+    this.balancers = PORTS.map((name) => [
+      name,
+      new TcpBalancer(() => this.getReadyAddresses(name)),
+    ])
   }
 
   /**
@@ -95,12 +98,12 @@ export class TestCluster {
     // Forget nodes that were killed, so that they are replaced.
     this.nodes = this.nodes.filter(({ addresses }) => addresses !== undefined)
     const surplus = this.nodes.slice(0, Math.max(0, this.nodes.length - config.nodes))
-    const known = this.nodes.find(({ gossip, isStopping }) => gossip !== undefined && !isStopping)
-    const missing = Math.max(0, config.nodes - this.nodes.length)
-    const added = Array.from({ length: missing }, async () => this.startNode(0, known?.gossip))
-    await Promise.all([...added, ...surplus.map(async (node) => this.endNode(node))])
+    const seed = this.nodes.find(({ gossip, isStopping }) => gossip !== undefined && !isStopping)
+    const missingCount = Math.max(0, config.nodes - this.nodes.length)
+    const added = Array.from({ length: missingCount }, async () => this.startNode(0, seed?.gossip))
+    await Promise.all([...added, ...surplus.map(async (node) => this.stopNode(node))])
     const count = this.nodes.length
-    this.say(`the cluster now has ${count} ${count === 1 ? 'node' : 'nodes'}`)
+    this.printLine(`the cluster now has ${count} ${count === 1 ? 'node' : 'nodes'}`)
   }
 
   /** Stops the nodes, then the load balancers. */
@@ -110,7 +113,7 @@ export class TestCluster {
     await Promise.all(this.balancers.map(async ([, balancer]) => balancer.close()))
   }
 
-  private ready(name: PortName): HostPort[] {
+  private getReadyAddresses(name: PortName): HostPort[] {
     return this.nodes.flatMap(({ addresses }) => (addresses === undefined ? [] : [addresses[name]]))
   }
 
@@ -128,25 +131,26 @@ export class TestCluster {
     join?: string,
   ): Promise<{ gossip: string; complete: Promise<unknown> }> {
     this.startedCount += 1
-    const running = this.spawn(`n${this.startedCount}`, join)
+    const nodeProcess = this.spawn(`n${this.startedCount}`, join)
     const node: ClusterNode = {
-      process: running,
+      process: nodeProcess,
       addresses: undefined,
       gossip: undefined,
       isStopping: false,
     }
     this.nodes.push(node)
-    running.onLine((line) => this.heard(node, line))
-    const complete = peerCount === 0 ? undefined : running.logged('node joined', peerCount)
-    void running.ended.then((end) => this.ended(node, end))
+    nodeProcess.onLine((line) => this.handleLogLine(node, line))
+    const complete =
+      peerCount === 0 ? undefined : nodeProcess.waitForMessage('node joined', peerCount)
+    void nodeProcess.ended.then((exitError) => this.handleExit(node, exitError))
     // `start` awaits this later. Until then, prevent an unhandled rejection.
     complete?.catch(() => {})
-    const { fields } = await running.logged('node started')
+    const { fields } = await nodeProcess.waitForMessage('node started')
     node.gossip = `${HOST}:${String(fields['gossip-port'])}`
     return { gossip: node.gossip, complete: Promise.resolve(complete) }
   }
 
-  private async endNode(node: ClusterNode): Promise<void> {
+  private async stopNode(node: ClusterNode): Promise<void> {
     node.isStopping = true
     await node.process.stop()
     this.nodes = this.nodes.filter((other) => other !== node)
@@ -177,38 +181,43 @@ export class TestCluster {
     ])
   }
 
-  private heard(node: ClusterNode, line: LogLine): void {
+  private handleLogLine(node: ClusterNode, line: LogLine): void {
     const { name, pid } = node.process
     const { level, msg } = line.fields
     if (msg === 'node started') {
-      node.addresses = addressesOf(line)
-      this.say(`${name} | pid ${pid}: ${describe(node.addresses)}`)
+      node.addresses = parseAddresses(line)
+      this.printLine(`${name} | pid ${pid}: ${formatAddresses(node.addresses)}`)
     } else if (msg === 'node leaving') node.addresses = undefined
     const isWarning = level === 'warn' || level === 'error'
-    if (this.showsAll || (isWarning && !this.stopping)) this.say(`${name} | ${briefly(line)}`)
+    if (this.showsAllLogs || (isWarning && !this.stopping))
+      this.printLine(`${name} | ${summarizeLogLine(line)}`)
   }
 
   /** Whether the settings call for showing all node logs. */
-  private get showsAll(): boolean {
+  private get showsAllLogs(): boolean {
     const { verbose, log } = this.config
     return verbose || log.level === 'debug' || log.subsystems.length > 0
   }
 
-  private ended(node: ClusterNode, end: Error): void {
+  private handleExit(node: ClusterNode, exitError: Error): void {
     const wasReady = node.addresses !== undefined
     node.addresses = undefined
     if (this.stopping || node.isStopping || !wasReady) return
-    const left = this.ready('proxy').length
-    this.say(`${end.message}; ${left} of ${this.nodes.length} nodes remain`)
-    if (left === 0) this.fail(new TestClusterError('ended', 'no node is left'))
+    const remainingCount = this.getReadyAddresses('proxy').length
+    this.printLine(`${exitError.message}; ${remainingCount} of ${this.nodes.length} nodes remain`)
+    if (remainingCount === 0) this.fail(new TestClusterError('ended', 'no node is left'))
   }
 }
 
-function addressesOf({ fields }: LogLine): BalancedAddresses {
-  const at = (name: PortName) => ({ host: HOST, port: Number(fields[`${name}-port`]) })
-  return { proxy: at('proxy'), upstream: at('upstream'), admin: at('admin') }
+function parseAddresses({ fields }: LogLine): BalancedAddresses {
+  const getAddress = (name: PortName) => ({ host: HOST, port: Number(fields[`${name}-port`]) })
+  return {
+    proxy: getAddress('proxy'),
+    upstream: getAddress('upstream'),
+    admin: getAddress('admin'),
+  }
 }
 
-function describe(addresses: BalancedAddresses): string {
+function formatAddresses(addresses: BalancedAddresses): string {
   return PORTS.map((name) => `${name} :${addresses[name].port}`).join(', ')
 }

@@ -8,8 +8,8 @@ import {
   randomBytes,
 } from 'node:crypto'
 import { calculateJwkThumbprint, SignJWT } from 'jose'
-import { algorithmsOf, isPublicKey } from '../../auth/verification-key.ts'
-import { pemBlocks, type PemBlock } from '../../std/key-text.ts'
+import { getKeyAlgorithms, isPublicKey } from '../../auth/verification-key.ts'
+import { parsePemBlocks, type PemBlock } from '../../std/key-text.ts'
 
 /** A key that signs tokens. */
 export interface SigningKey {
@@ -49,13 +49,13 @@ const CURVES = { ES256: 256, ES384: 384, ES512: 521 } as const
  * Error that contains no key material.
  */
 export async function readSigningKey(text: string): Promise<SigningKey> {
-  const blocks = pemBlocks(text)
+  const blocks = parsePemBlocks(text)
   const block = blocks.find(({ label }) => label.endsWith('PRIVATE KEY'))
   if (block === undefined && isPublicKey(text)) {
     throw new Error('it is a public key; tokens are signed with the private key')
   }
   const key = blocks.length > 0 ? privateKey(block) : createSecretKey(text, 'utf8')
-  const [algorithm] = algorithmsOf(key)
+  const [algorithm] = getKeyAlgorithms(key)
   if (algorithm === undefined) throw new Error('this key type has no supported signing algorithm')
   const id = key.type === 'secret' ? undefined : await keyId(createPublicKey(key))
   return { key, algorithm, id }

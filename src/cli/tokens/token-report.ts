@@ -2,8 +2,8 @@ import { createPublicKey, type KeyObject } from 'node:crypto'
 import { compactVerify, decodeJwt, decodeProtectedHeader, type JWTPayload } from 'jose'
 import { readGrant } from '../../auth/grant.ts'
 import { parseJwks } from '../../auth/jwks-document.ts'
-import { algorithmsOf, publicPems } from '../../auth/verification-key.ts'
-import { unwrapped } from '../../std/key-text.ts'
+import { getKeyAlgorithms, splitPublicPems } from '../../auth/verification-key.ts'
+import { unquote } from '../../std/key-text.ts'
 import { readSigningKey } from './signing-key.ts'
 
 /** A decoded token. The property names and order match the command's output. */
@@ -32,10 +32,10 @@ export async function reportToken(
   return {
     algorithm: alg,
     ...(kid !== undefined && { key_id: kid }),
-    state: stateOf(claims, nowMs),
-    signature: keyText === '' ? 'not checked' : await signatureOf(token, { alg, keyText }),
-    ...(iat !== undefined && { issued_at: timeText(iat) }),
-    expires_at: claims.exp === undefined ? 'never' : timeText(claims.exp),
+    state: getTokenState(claims, nowMs),
+    signature: keyText === '' ? 'not checked' : await checkSignature(token, { alg, keyText }),
+    ...(iat !== undefined && { issued_at: formatTime(iat) }),
+    expires_at: claims.exp === undefined ? 'never' : formatTime(claims.exp),
     claims,
   }
 }
@@ -49,7 +49,7 @@ function decode(token: string) {
   }
 }
 
-function stateOf(claims: JWTPayload, nowMs: number): TokenReport['state'] {
+function getTokenState(claims: JWTPayload, nowMs: number): TokenReport['state'] {
   const { exp = Number.POSITIVE_INFINITY, nbf = 0 } = claims
   const grant = readGrant(claims, { requireEndpoints: false, keyFingerprint: '' })
   if (grant === undefined) return 'malformed'
@@ -57,12 +57,14 @@ function stateOf(claims: JWTPayload, nowMs: number): TokenReport['state'] {
   return nbf * 1_000 > nowMs ? 'not yet valid' : 'current'
 }
 
-async function signatureOf(
+async function checkSignature(
   token: string,
   { alg, keyText }: { readonly alg: string; readonly keyText: string },
 ): Promise<TokenReport['signature']> {
-  const fitting = (await keysOf(keyText)).filter((key) => algorithmsOf(key).includes(alg))
-  for (const key of fitting) {
+  const matchingKeys = (await parseKeys(keyText)).filter((key) =>
+    getKeyAlgorithms(key).includes(alg),
+  )
+  for (const key of matchingKeys) {
     const isValid = await compactVerify(token, key).then(
       () => true,
       () => false,
@@ -72,16 +74,16 @@ async function signatureOf(
   return 'invalid'
 }
 
-async function keysOf(text: string): Promise<readonly KeyObject[]> {
-  if (unwrapped(text).startsWith('{')) return parseJwks(text).keys.map(({ key }) => key)
+async function parseKeys(text: string): Promise<readonly KeyObject[]> {
+  if (unquote(text).startsWith('{')) return parseJwks(text).keys.map(({ key }) => key)
   if (text.includes('-----BEGIN ') && !text.includes('PRIVATE KEY')) {
-    return publicPems(text).map((pem) => createPublicKey(pem))
+    return splitPublicPems(text).map((pem) => createPublicKey(pem))
   }
   const { key } = await readSigningKey(text)
   return [key.type === 'secret' ? key : createPublicKey(key)]
 }
 
-function timeText(seconds: number): string {
+function formatTime(seconds: number): string {
   const time = new Date(seconds * 1_000)
   return Number.isNaN(time.getTime()) ? `${seconds} is no time` : time.toISOString()
 }

@@ -1,7 +1,7 @@
-import { flagName, spokenName } from '../schema/names.ts'
-import { childrenOf, type Leaf, leavesOf, type Section } from '../schema/section.ts'
-import { defaultText, placeholder } from './value-text.ts'
-import { COLUMNS, wrapped } from './wrap.ts'
+import { flagName, toDisplayName } from '../schema/names.ts'
+import { getChildren, type Leaf, walkLeaves, type Section } from '../schema/section.ts'
+import { formatDefaultValue, placeholder } from './value-text.ts'
+import { COLUMNS, wrapText } from './wrap.ts'
 
 /** Returns the width of the flag column. A longer flag's help starts on the next line. */
 const flagColumns = (columns: number): number => (columns < COLUMNS ? 28 : 40)
@@ -15,31 +15,31 @@ const flagColumns = (columns: number): number => (columns < COLUMNS ? 28 : 40)
  * Settings outside any section come first. `columns` is the terminal width.
  */
 export function flagHelp(root: Section, columns = COLUMNS): string {
-  const leaves = [...leavesOf(root)].filter(
+  const leaves = [...walkLeaves(root)].filter(
     ({ setting }) => setting.options.deprecated === undefined,
   )
   const groups = [
-    group(
+    formatGroup(
       'General',
       leaves.filter(({ path }) => path.length === 1),
       columns,
     ),
   ]
-  for (const { name, setting } of childrenOf(root)) {
-    const members = leaves.filter(({ path }) => path.length > 1 && path[0] === name)
+  for (const { name, setting } of getChildren(root)) {
+    const groupLeaves = leaves.filter(({ path }) => path.length > 1 && path[0] === name)
     const help = setting.options.help
-    const title = help === undefined ? titled(name) : `${titled(name)}: ${help}`
-    groups.push(group(title, members, columns))
+    const title = help === undefined ? toTitle(name) : `${toTitle(name)}: ${help}`
+    groups.push(formatGroup(title, groupLeaves, columns))
   }
   return groups.filter((text) => text !== '').join('\n\n')
 }
 
-function group(title: string, leaves: readonly Leaf[], columns: number): string {
-  const lines = leaves.flatMap((leaf) => explained(leaf, columns))
-  return lines.length === 0 ? '' : [...wrapped('', title, columns), ...lines].join('\n')
+function formatGroup(title: string, leaves: readonly Leaf[], columns: number): string {
+  const lines = leaves.flatMap((leaf) => formatFlag(leaf, columns))
+  return lines.length === 0 ? '' : [...wrapText('', title, columns), ...lines].join('\n')
 }
 
-function explained(
+function formatFlag(
   { flag, setting }: Leaf,
   columns: number,
   shorten = (help: string) => help,
@@ -47,24 +47,25 @@ function explained(
   if (flag === undefined) return []
   const width = flagColumns(columns)
   const usage = `  --${flag} ${placeholder(setting)}`.trimEnd()
-  const text = `${shorten(setting.options.help)}${remark(setting)}`
-  if (usage.length <= width) return wrapped(`${usage.padEnd(width)}  `, text, columns)
-  return [usage, ...wrapped(' '.repeat(width + 2), text, columns)]
+  const text = `${shorten(setting.options.help)}${formatDefault(setting)}`
+  if (usage.length <= width) return wrapText(`${usage.padEnd(width)}  `, text, columns)
+  return [usage, ...wrapText(' '.repeat(width + 2), text, columns)]
 }
 
-function remark(setting: Leaf['setting']): string {
-  if (setting.options.required === true && defaultText(setting) === undefined) return ' (required)'
-  const initial = defaultText(setting)
+function formatDefault(setting: Leaf['setting']): string {
+  if (setting.options.required === true && formatDefaultValue(setting) === undefined)
+    return ' (required)'
+  const defaultValue = formatDefaultValue(setting)
   // Add spaces so that a long list can wrap.
-  const shown = setting.node === 'list' ? initial?.replaceAll(',', ', ') : initial
+  const displayValue = setting.node === 'list' ? defaultValue?.replaceAll(',', ', ') : defaultValue
   const { variable } = setting.options
-  const defaults = [variable && `$${variable}`, shown].filter((text) => text !== undefined)
+  const defaults = [variable && `$${variable}`, displayValue].filter((text) => text !== undefined)
   return defaults.length === 0 ? '' : ` (default ${defaults.join(', else ')})`
 }
 
-function titled(name: string): string {
-  const spoken = spokenName(name)
-  return `${spoken.charAt(0).toUpperCase()}${spoken.slice(1)}`
+function toTitle(name: string): string {
+  const displayName = toDisplayName(name)
+  return `${displayName.charAt(0).toUpperCase()}${displayName.slice(1)}`
 }
 
 /**
@@ -76,7 +77,7 @@ function titled(name: string): string {
  */
 export function basicFlagHelp(roots: readonly Section[], columns = COLUMNS): string {
   const leaves = roots
-    .flatMap((root) => [...leavesOf(root)])
+    .flatMap((root) => [...walkLeaves(root)])
     .filter(({ flag, setting }) => flag !== undefined && setting.options.deprecated === undefined)
   const basic = leaves.filter(({ setting }) => setting.options.basic === true)
   const rest = leaves.filter((leaf) => !basic.includes(leaf))
@@ -85,8 +86,8 @@ export function basicFlagHelp(roots: readonly Section[], columns = COLUMNS): str
       path.length > 1 ? `--${flagName(path.slice(0, 1))}.*` : `--${flag ?? ''}`,
     ),
   )
-  const lines = basic.flatMap((leaf) => explained(leaf, columns, firstSentence))
-  const more = wrapped('More flags (--help-all): ', [...groups].join(' '), columns)
+  const lines = basic.flatMap((leaf) => formatFlag(leaf, columns, firstSentence))
+  const more = wrapText('More flags (--help-all): ', [...groups].join(' '), columns)
   return ['Flags:', ...lines, '', ...more].join('\n')
 }
 

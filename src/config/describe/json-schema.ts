@@ -1,7 +1,7 @@
 import { unreachable } from '../../std/assert.ts'
 import type { Field, JsonSchema } from '../schema/field.ts'
-import { childrenOf, type Section, type Setting } from '../schema/section.ts'
-import { defaultText } from './value-text.ts'
+import { getChildren, type Section, type Setting } from '../schema/section.ts'
+import { formatDefaultValue } from './value-text.ts'
 
 const SCALAR = { type: ['string', 'number', 'boolean'] }
 
@@ -15,10 +15,10 @@ export function jsonSchema(root: Section, title: string): JsonSchema {
 }
 
 function sectionSchema(section: Section): JsonSchema {
-  const children = childrenOf(section)
+  const children = getChildren(section)
   const properties = new Map<string, JsonSchema>()
   for (const { name, setting } of children) {
-    const schema = { ...settingSchema(setting), ...remarks(setting) }
+    const schema = { ...settingSchema(setting), ...annotations(setting) }
     properties.set(name, schema)
     for (const alias of setting.options.aliases ?? []) {
       properties.set(alias, { ...schema, deprecated: true })
@@ -50,17 +50,17 @@ function settingSchema(setting: Setting): JsonSchema {
           }
         : { type: 'array', items: setting.of.json }
     case 'field':
-      return { ...setting.json, ...initialOf(setting) }
+      return { ...setting.json, ...defaultKeyword(setting) }
     default:
       return unreachable(setting)
   }
 }
 
-function initialOf(field: Field<unknown>): JsonSchema {
-  return defaultText(field) === undefined ? {} : { default: field.format(field.initial) }
+function defaultKeyword(field: Field<unknown>): JsonSchema {
+  return formatDefaultValue(field) === undefined ? {} : { default: field.format(field.initial) }
 }
 
-function remarks({ options }: Setting): JsonSchema {
+function annotations({ options }: Setting): JsonSchema {
   return {
     ...(options.help === undefined ? {} : { description: options.help }),
     ...(options.deprecated === undefined ? {} : { deprecated: true }),

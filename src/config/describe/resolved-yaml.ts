@@ -1,28 +1,28 @@
 import { Scalar, stringify } from 'yaml'
 import { unreachable } from '../../std/assert.ts'
-import { childrenOf, type ConfigOf, type Section, type Setting } from '../schema/section.ts'
+import { getChildren, type ConfigOf, type Section, type Setting } from '../schema/section.ts'
 
 /**
  * Serializes a configuration, including all defaults, as YAML that can be loaded again. Secrets are
  * masked.
  */
 export function resolvedYaml<Root extends Section>(root: Root, config: ConfigOf<Root>): string {
-  return stringify(sectionOf(root, config), { lineWidth: 0 })
+  return stringify(serializeSection(root, config), { lineWidth: 0 })
 }
 
 /** Serializes one section. `config` must have been loaded with this section's schema. */
-function sectionOf(section: Section, config: unknown): object {
+function serializeSection(section: Section, config: unknown): object {
   const values = config as Readonly<Record<string, unknown>>
   return Object.fromEntries(
-    childrenOf(section)
-      .filter(({ key }) => !standsInFile(section, values, key))
-      .filter(({ key, setting }) => !isRefusedEmpty(setting, values[key]))
-      .map(({ key, name, setting }) => [name, plainValue(setting, values[key])]),
+    getChildren(section)
+      .filter(({ key }) => !isReadFromFile(section, values, key))
+      .filter(({ key, setting }) => !isForbiddenEmpty(setting, values[key]))
+      .map(({ key, name, setting }) => [name, serializeValue(setting, values[key])]),
   )
 }
 
 /** Whether the value is empty in a way that a file would be rejected for, so it must be omitted. */
-function isRefusedEmpty(setting: Setting, value: unknown): boolean {
+function isForbiddenEmpty(setting: Setting, value: unknown): boolean {
   if (setting.node === 'section' || setting.options.ifEmpty !== 'refused') return false
   return setting.node === 'field' ? setting.isEmpty(value) : (value as unknown[]).length === 0
 }
@@ -31,7 +31,7 @@ function isRefusedEmpty(setting: Setting, value: unknown): boolean {
  * Whether the value was read from a file (`orFile`). It is then omitted, because only one of the
  * two settings may be set.
  */
-function standsInFile(section: Section, values: Readonly<Record<string, unknown>>, key: string) {
+function isReadFromFile(section: Section, values: Readonly<Record<string, unknown>>, key: string) {
   return Object.entries(section.fields).some(
     ([file, setting]) =>
       setting.node === 'field' && setting.contentOf === key && values[file] !== '',
@@ -39,16 +39,16 @@ function standsInFile(section: Section, values: Readonly<Record<string, unknown>
 }
 
 /** Converts a setting's value for YAML or JSON output, masking secrets. */
-export function plainValue(setting: Setting, value: unknown): unknown {
+export function serializeValue(setting: Setting, value: unknown): unknown {
   switch (setting.node) {
     case 'section':
-      return sectionOf(setting, value)
+      return serializeSection(setting, value)
     case 'items':
-      return (value as readonly unknown[]).map((item) => sectionOf(setting.of, item))
+      return (value as readonly unknown[]).map((item) => serializeSection(setting.of, item))
     case 'list':
-      return (value as readonly unknown[]).map((item) => scalar(setting.of.format(item)))
+      return (value as readonly unknown[]).map((item) => toScalar(setting.of.format(item)))
     case 'field':
-      return scalar(setting.format(value))
+      return toScalar(setting.format(value))
     default:
       return unreachable(setting)
   }
@@ -58,7 +58,7 @@ export function plainValue(setting: Setting, value: unknown): unknown {
  * Forces double quotes if a line has leading or trailing whitespace. Block scalars suit PEM keys,
  * but would lose that whitespace.
  */
-function scalar(value: string | number | boolean): unknown {
+function toScalar(value: string | number | boolean): unknown {
   if (typeof value !== 'string' || !/^[ \t]|[ \t]$/m.test(value)) return value
   const quoted = new Scalar(value)
   quoted.type = Scalar.QUOTE_DOUBLE

@@ -11,7 +11,7 @@ const root = section({
   token: secret({ help: 'The key.' }),
 })
 
-const load = (...argv: string[]) => loadCommand({ root, own: section({}), argv, env: {} })
+const load = (...argv: string[]) => loadCommand({ root, flags: section({}), argv, env: {} })
 
 test('settingRows: each value reports its source, and secrets are masked', () => {
   const start = load('--port=9', '--token=s3cret')

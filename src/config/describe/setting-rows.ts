@@ -1,7 +1,7 @@
-import { isReloaded } from '../schema/reload.ts'
+import { isReloadable } from '../schema/reload.ts'
 import type { ConfigOf, Section } from '../schema/section.ts'
-import { settledValues, type ValueSource, type ValueSources } from '../schema/settled-values.ts'
-import { plainValue } from './resolved-yaml.ts'
+import { walkSettingValues, type ValueSource, type ValueSources } from '../schema/setting-values.ts'
+import { serializeValue } from './resolved-yaml.ts'
 
 /** A configuration with the source of each value. */
 export interface SourcedConfig<Root extends Section> {
@@ -31,15 +31,15 @@ export function* settingRows<Root extends Section>(
   last: SourcedConfig<Root>,
   hasWorkers = false,
 ): Generator<SettingRow> {
-  const atStart = settledValues(root, start.config)
-  for (const latest of settledValues(root, last.config)) {
-    const first = atStart.next().value ?? latest
+  const startupValues = walkSettingValues(root, start.config)
+  for (const latest of walkSettingValues(root, last.config)) {
+    const startupValue = startupValues.next().value ?? latest
     const name = latest.path.join('.')
-    const reloads = isReloaded(latest.reload, hasWorkers)
-    const [inForce, { valueSources }] = reloads ? [latest, last] : [first, start]
-    const value = plainValue(inForce.setting, inForce.value)
+    const reloads = isReloadable(latest.reload, hasWorkers)
+    const [effective, { valueSources }] = reloads ? [latest, last] : [startupValue, start]
+    const value = serializeValue(effective.setting, effective.value)
     const isSame =
-      JSON.stringify(value) === JSON.stringify(plainValue(latest.setting, latest.value))
+      JSON.stringify(value) === JSON.stringify(serializeValue(latest.setting, latest.value))
     yield {
       name,
       value,

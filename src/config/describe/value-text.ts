@@ -2,15 +2,15 @@ import type { Field } from '../schema/field.ts'
 import type { Leaf, List } from '../schema/section.ts'
 
 /** Formats a setting's default value. Returns undefined if it has none. */
-export function defaultText(setting: Leaf['setting']): string | undefined {
+export function formatDefaultValue(setting: Leaf['setting']): string | undefined {
   if (setting.node === 'items') return undefined
-  if (setting.node === 'list') return listText(setting)
+  if (setting.node === 'list') return formatListDefault(setting)
   const { initial } = setting
-  const plain = setting.isEmpty(initial) && !countsFromZero(setting)
-  return plain ? undefined : String(setting.format(initial))
+  const hasNoDefault = setting.isEmpty(initial) && !hasImplicitDefault(setting)
+  return hasNoDefault ? undefined : String(setting.format(initial))
 }
 
-function listText({ of, initial }: List<unknown>): string | undefined {
+function formatListDefault({ of, initial }: List<unknown>): string | undefined {
   return initial.length === 0 ? undefined : initial.map((value) => of.format(value)).join(',')
 }
 
@@ -18,9 +18,9 @@ function listText({ of, initial }: List<unknown>): string | undefined {
  * Whether the field's zero value is a meaningful default: the first choice, or 0 for an optional
  * number.
  */
-function countsFromZero({ type, options }: Field<unknown>): boolean {
-  const counts = ['choice', 'duration', 'bytes', 'integer', 'number'].includes(type)
-  return counts && options.required !== true
+function hasImplicitDefault({ type, options }: Field<unknown>): boolean {
+  const isNumericOrChoice = ['choice', 'duration', 'bytes', 'integer', 'number'].includes(type)
+  return isNumericOrChoice && options.required !== true
 }
 
 /**

@@ -1,7 +1,7 @@
 import { CodedError } from '../../std/errors.ts'
 
 /** A range of characters in a file. Lines and columns are 1-based, as in editors. */
-export interface SourcePlace {
+export interface SourceLocation {
   readonly file: string
   readonly line: number
   readonly column: number
@@ -11,7 +11,7 @@ export interface SourcePlace {
 }
 
 /** One error in a configuration file or on the command line. */
-export interface ConfigDiagnostic extends Partial<SourcePlace> {
+export interface ConfigDiagnostic extends Partial<SourceLocation> {
   /** The flag, e.g. `--proxy.timeout`, if the value came from the command line. */
   readonly flag?: string
   /** The setting's YAML path, e.g. `proxy.access_log.level`. Empty for the file as a whole. */

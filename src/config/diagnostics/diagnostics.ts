@@ -15,7 +15,7 @@ export interface Details {
 }
 
 /** A section, and optionally the name of the offending setting in it. */
-interface SectionPlace {
+interface SectionLocation {
   readonly section: readonly string[]
   readonly at: string | undefined
 }
@@ -33,7 +33,7 @@ export class Diagnostics {
   }
 
   /** Sets the display name of the list item at `path`, for messages about its settings. */
-  call(path: readonly string[], name: string): void {
+  setItemName(path: readonly string[], name: string): void {
     this.names.set(path.join('.'), name)
   }
 
@@ -41,54 +41,54 @@ export class Diagnostics {
    * Reports an error in the setting at `path`. The message is prefixed with its sections, like a
    * wrapped Go error.
    */
-  report(path: readonly string[], sentence: string, origin: Origin, details: Details = {}): void {
-    this.list.push(this.describe(path, sentence, origin, details))
+  report(path: readonly string[], message: string, origin: Origin, details: Details = {}): void {
+    this.list.push(this.describe(path, message, origin, details))
   }
 
-  warn(path: readonly string[], sentence: string, origin: Origin): void {
-    this.warnings.push(this.describe(path, sentence, origin, {}))
+  warn(path: readonly string[], message: string, origin: Origin): void {
+    this.warnings.push(this.describe(path, message, origin, {}))
   }
 
   /** Reports an error in a section as a whole. The section's own name is included in the prefix. */
-  reportSection(place: SectionPlace, sentence: string, origin: Origin): void {
-    this.list.push(this.describeSection(place, sentence, origin))
+  reportSection(location: SectionLocation, message: string, origin: Origin): void {
+    this.list.push(this.describeSection(location, message, origin))
   }
 
-  warnOfSection(place: SectionPlace, sentence: string, origin: Origin): void {
-    this.warnings.push(this.describeSection(place, sentence, origin))
+  warnSection(location: SectionLocation, message: string, origin: Origin): void {
+    this.warnings.push(this.describeSection(location, message, origin))
   }
 
   private describeSection(
-    { section, at }: SectionPlace,
-    sentence: string,
+    { section, at }: SectionLocation,
+    message: string,
     origin: Origin,
   ): ConfigDiagnostic {
-    const { text, ...rest } = this.describe([...section, at ?? ''], sentence, origin, {})
+    const { text, ...rest } = this.describe([...section, at ?? ''], message, origin, {})
     return { ...rest, path: at === undefined ? section.join('.') : rest.path, text }
   }
 
   private describe(
     path: readonly string[],
-    sentence: string,
+    message: string,
     origin: Origin,
     details: Details,
   ): ConfigDiagnostic {
-    const given = Object.entries(details).filter(([, value]) => value !== undefined)
+    const definedDetails = Object.entries(details).filter(([, value]) => value !== undefined)
     return {
       path: path.join('.'),
-      text: [...this.spoken(path.slice(0, -1)), sentence].join(': '),
-      ...this.placeOf(origin),
-      ...(Object.fromEntries(given) as Partial<ConfigDiagnostic>),
+      text: [...this.toDisplayNames(path.slice(0, -1)), message].join(': '),
+      ...this.locate(origin),
+      ...(Object.fromEntries(definedDetails) as Partial<ConfigDiagnostic>),
     }
   }
 
-  private spoken(path: readonly string[]): string[] {
+  private toDisplayNames(path: readonly string[]): string[] {
     return path.map((name, i) => this.names.get(path.slice(0, i + 1).join('.')) ?? name)
   }
 
-  private placeOf(origin: Origin): Partial<ConfigDiagnostic> {
+  private locate(origin: Origin): Partial<ConfigDiagnostic> {
     if (origin === undefined) return this.source === undefined ? {} : { file: this.source.path }
     if ('flag' in origin) return { flag: origin.flag }
-    return this.source?.place(origin.range, origin.hide) ?? {}
+    return this.source?.locate(origin.range, origin.hide) ?? {}
   }
 }

@@ -1,5 +1,5 @@
 import type { ConfigError, ConfigDiagnostic } from './diagnostic.ts'
-import { COLUMNS, wrapped } from '../describe/wrap.ts'
+import { COLUMNS, wrapText } from '../describe/wrap.ts'
 
 /** How many characters of context to show on each side of an error in a long line. */
 const CONTEXT_COLUMNS = 60
@@ -18,40 +18,48 @@ export function formatDiagnostics({ problems }: ConfigError): string {
 
 export function formatDiagnostic(diagnostic: ConfigDiagnostic): string {
   const { found, allowed, suggestion, sourceLine } = diagnostic
-  const lines = [`${placeOf(diagnostic)}${diagnostic.text}`, ...sourceOf(diagnostic)]
+  const lines = [
+    `${formatLocation(diagnostic)}${diagnostic.text}`,
+    ...formatSourceExcerpt(diagnostic),
+  ]
   // The source line already shows the value, unless it came from a variable.
   const visible = found === undefined || sourceLine?.includes(found.replaceAll('"', '')) === true
   if (!visible) lines.push(`  found: ${found}`)
-  if (allowed !== undefined) lines.push(...wrapped('  allowed: ', allowed))
+  if (allowed !== undefined) lines.push(...wrapText('  allowed: ', allowed))
   if (suggestion !== undefined) lines.push(`  did you mean ${suggestion}?`)
-  return lines.map(printable).join('\n')
+  return lines.map(replaceControls).join('\n')
 }
 
-function placeOf({ file, line, column, flag, text }: ConfigDiagnostic): string {
+function formatLocation({ file, line, column, flag, text }: ConfigDiagnostic): string {
   if (flag !== undefined) return text.includes(flag) ? '' : `${flag}: `
   if (file === undefined) return ''
   return line === undefined ? `${file}: ` : `${file}:${line}:${column}: `
 }
 
-function sourceOf({ sourceLine, line, column = 1, width = 1 }: ConfigDiagnostic): string[] {
+function formatSourceExcerpt({
+  sourceLine,
+  line,
+  column = 1,
+  width = 1,
+}: ConfigDiagnostic): string[] {
   if (sourceLine === undefined || sourceLine.trim() === '') return []
   // A masked line may end before the error column.
   const isLong = column > CONTEXT_COLUMNS && sourceLine.length >= column
   const from = isLong ? column - CONTEXT_COLUMNS : 0
   const part = sourceLine.slice(from, from + COLUMNS - 10)
-  const shown = from === 0 ? part : `…${part.slice(1)}`
+  const excerpt = from === 0 ? part : `…${part.slice(1)}`
   const offset = column - 1 - from
   const number = String(line).padStart(5)
-  const caret = '^'.repeat(Math.max(1, Math.min(width, shown.length - offset)))
+  const caret = '^'.repeat(Math.max(1, Math.min(width, excerpt.length - offset)))
   const margin = ' '.repeat(number.length)
-  const code = `${number} | ${shown.replaceAll('\t', ' ')}`
-  return offset > shown.length ? [code] : [code, `${margin} | ${' '.repeat(offset)}${caret}`]
+  const code = `${number} | ${excerpt.replaceAll('\t', ' ')}`
+  return offset > excerpt.length ? [code] : [code, `${margin} | ${' '.repeat(offset)}${caret}`]
 }
 
 /**
  * Replaces control characters, so that file content cannot move the cursor or color the terminal.
  */
-function printable(line: string): string {
+function replaceControls(line: string): string {
   // oxlint-disable-next-line no-control-regex -- control characters are what it looks for
   return line.replaceAll(/[\u0000-\u001f\u007f-\u009f]/g, '\ufffd')
 }

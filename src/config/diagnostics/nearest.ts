@@ -2,22 +2,22 @@
  * Suggests a correction for a mistyped name: the candidate with the smallest edit distance, if it
  * is close enough.
  */
-export function nearest(written: string, candidates: Iterable<string>): string | undefined {
-  const plain = plainName(written)
+export function nearest(input: string, candidates: Iterable<string>): string | undefined {
+  const normalized = normalizeName(input)
   let best: string | undefined
-  let bestSlips = Math.max(1, Math.floor(plain.length / 3)) + 1
+  let bestDistance = Math.max(1, Math.floor(normalized.length / 3)) + 1
   for (const candidate of candidates) {
-    const slips = slipsBetween(plain, plainName(candidate), bestSlips)
-    if (slips < bestSlips) {
+    const distance = editDistance(normalized, normalizeName(candidate), bestDistance)
+    if (distance < bestDistance) {
       best = candidate
-      bestSlips = slips
+      bestDistance = distance
     }
   }
   return best
 }
 
 /** Ignores case and separators, so that `bindAddr`, `bind-addr` and `Bind_Addr` compare equal. */
-function plainName(name: string): string {
+function normalizeName(name: string): string {
   return name.toLowerCase().replaceAll(/[-_\s]/g, '')
 }
 
@@ -31,7 +31,7 @@ function plainName(name: string): string {
  *      s 1 0 1 2 3 4 5     transposition, the cell two up and two left + 1
  *      e 2 1 0 1 2 3 4
  */
-function slipsBetween(left: string, right: string, limit: number): number {
+function editDistance(left: string, right: string, limit: number): number {
   if (Math.abs(left.length - right.length) >= limit || left.length > 100) return limit
   let twoUp: number[] = []
   let above = Array.from({ length: right.length + 1 }, (_, column) => column)
@@ -39,14 +39,15 @@ function slipsBetween(left: string, right: string, limit: number): number {
     const current = [row]
     for (let column = 1; column <= right.length; column += 1) {
       const same = left[row - 1] === right[column - 1]
-      let slips = Math.min(
+      let distance = Math.min(
         (current[column - 1] as number) + 1,
         (above[column] as number) + 1,
         (above[column - 1] as number) + (same ? 0 : 1),
       )
       const swapped = left[row - 1] === right[column - 2] && left[row - 2] === right[column - 1]
-      if (row > 1 && column > 1 && swapped) slips = Math.min(slips, (twoUp[column - 2] ?? 0) + 1)
-      current.push(slips)
+      if (row > 1 && column > 1 && swapped)
+        distance = Math.min(distance, (twoUp[column - 2] ?? 0) + 1)
+      current.push(distance)
     }
     twoUp = above
     above = current

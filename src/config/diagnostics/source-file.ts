@@ -1,4 +1,4 @@
-import type { SourcePlace } from './diagnostic.ts'
+import type { SourceLocation } from './diagnostic.ts'
 import { MASK, maskUrls } from '../../std/mask-url.ts'
 
 /** Offsets into the text of a file. */
@@ -44,11 +44,11 @@ export class SourceFile {
     this.secretKey = new RegExp(`(?:^|[^\\w])(?:${names === '' ? '(?!)' : names})["']?\\s*:`)
   }
 
-  place({ start, end }: Range, hide: Redaction = 'nothing'): SourcePlace {
+  locate({ start, end }: Range, hide: Redaction = 'nothing'): SourceLocation {
     const { index, offset } = this.position(start)
     const line = (this.lines[index] ?? '').replace(/\r$/, '')
     const width = Math.max(1, Math.min(end - start, line.length - offset))
-    const sourceLine = this.shown(index, line, { start: offset, end: offset + width }, hide)
+    const sourceLine = this.redactLine(index, line, { start: offset, end: offset + width }, hide)
     return { file: this.path, line: index + 1, column: offset + 1, width, sourceLine }
   }
 
@@ -78,7 +78,7 @@ export class SourceFile {
     return { index: low, offset: start - (this.starts[low] as number) }
   }
 
-  private shown(index: number, line: string, range: Range, hide: Redaction): string {
+  private redactLine(index: number, line: string, range: Range, hide: Redaction): string {
     const key = this.secretKey.exec(line)
     const secretAt = key === null ? Number.POSITIVE_INFINITY : key.index + key[0].length
     if (hide === 'value' && range.start < secretAt) return `${line.slice(0, range.start)}${MASK}`

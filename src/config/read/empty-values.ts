@@ -1,12 +1,12 @@
 import type { Diagnostics } from '../diagnostics/diagnostics.ts'
 import type { IfEmpty } from '../schema/field.ts'
 import type { Setting } from '../schema/section.ts'
-import type { FlagText } from './flags.ts'
-import { nameOf, originOfKey, type SettingPath } from './setting-path.ts'
+import type { FlagOccurrence } from './flags.ts'
+import { getDisplayName, getKeyOrigin, type SettingPath } from './setting-path.ts'
 import type { Blank, YamlNode } from './yaml-tree.ts'
 
 /** Reports settings that are present but empty, according to their `ifEmpty` policy. */
-export class EmptyValues {
+export class EmptyValueChecker {
   private readonly diagnostics: Diagnostics
   /** Accept all empty values. Used for settings that were already accepted and stored. */
   private readonly isLenient: boolean
@@ -17,7 +17,7 @@ export class EmptyValues {
   }
 
   /** Returns the effective `ifEmpty` policy for the setting at this path. */
-  of({ options }: Setting, { isPrinted = false }: SettingPath): IfEmpty {
+  getPolicy({ options }: Setting, { isPrinted = false }: SettingPath): IfEmpty {
     const { ifEmpty = 'harmless' } = options
     if (this.isLenient) return 'harmless'
     return isPrinted && ifEmpty === 'refused' ? 'deliberate' : ifEmpty
@@ -27,15 +27,19 @@ export class EmptyValues {
    * Reports empty flags, which scripts pass when a variable is unset. Returns true if any was
    * rejected.
    */
-  refusesFlags(setting: Setting, settingPath: SettingPath, flags: readonly FlagText[]): boolean {
-    const ifEmpty = this.of(setting, settingPath)
+  rejectEmptyFlags(
+    setting: Setting,
+    settingPath: SettingPath,
+    flags: readonly FlagOccurrence[],
+  ): boolean {
+    const ifEmpty = this.getPolicy(setting, settingPath)
     if (ifEmpty === 'harmless') return false
     const effect = ifEmpty === 'deliberate' ? ' to run without it' : ''
-    const remedy = isRequired(setting) ? '' : `, or leave the flag out${effect}`
-    const empty = flags.filter(({ text }) => NO_MEMBERS.test(text))
-    for (const { written } of empty) {
-      const sentence = `${written} is empty; give a value${remedy}`
-      this.diagnostics.report(settingPath.path, sentence, { flag: written })
+    const hint = isRequired(setting) ? '' : `, or leave the flag out${effect}`
+    const empty = flags.filter(({ text }) => EMPTY_LIST_PATTERN.test(text))
+    for (const { rawName } of empty) {
+      const message = `${rawName} is empty; give a value${hint}`
+      this.diagnostics.report(settingPath.path, message, { flag: rawName })
     }
     return empty.length > 0
   }
@@ -44,43 +48,44 @@ export class EmptyValues {
    * Reports an accidentally empty value in the file: a template leaves a blank when a variable is
    * unset, and YAML swallows text starting with `&` or `#`. Returns true if the value was rejected.
    */
-  refusesNode(setting: Setting, settingPath: SettingPath): boolean {
-    const form = settingPath.node && emptyFormOf(settingPath.node, setting)
+  rejectEmptyNode(setting: Setting, settingPath: SettingPath): boolean {
+    const form = settingPath.node && classifyEmpty(settingPath.node, setting)
     if (form === undefined) return false
-    const ifEmpty = this.of(setting, settingPath)
+    const ifEmpty = this.getPolicy(setting, settingPath)
     if (form === '&' || form === '#') {
       if (ifEmpty === 'harmless' && !(setting.node === 'field' && setting.secret)) return false
       this.report(settingPath, `a value that begins with ${form} must be written in quotes`)
     } else if (ifEmpty === 'refused' || (ifEmpty === 'deliberate' && form === 'nothing')) {
-      this.refuse(setting, settingPath)
+      this.reportEmpty(setting, settingPath)
     } else return false
     return true
   }
 
   /** Reports the setting as empty, with a hint that depends on its policy. */
-  refuse(setting: Setting, settingPath: SettingPath): void {
-    const isDeliberate = this.of(setting, settingPath) === 'deliberate'
-    const remedy = isDeliberate ? noneOf(setting) : 'leave it out'
-    this.report(settingPath, isRequired(setting) ? 'give a value' : `give a value, or ${remedy}`)
+  reportEmpty(setting: Setting, settingPath: SettingPath): void {
+    const isDeliberate = this.getPolicy(setting, settingPath) === 'deliberate'
+    const hint = isDeliberate ? explicitEmptyHint(setting) : 'leave it out'
+    this.report(settingPath, isRequired(setting) ? 'give a value' : `give a value, or ${hint}`)
   }
 
-  private report(settingPath: SettingPath, advice: string): void {
-    const sentence = `${nameOf(settingPath)} is empty: ${advice}`
-    this.diagnostics.report(settingPath.path, sentence, originOfKey(settingPath))
+  private report(settingPath: SettingPath, hint: string): void {
+    const message = `${getDisplayName(settingPath)} is empty: ${hint}`
+    this.diagnostics.report(settingPath.path, message, getKeyOrigin(settingPath))
   }
 }
 
-const NO_MEMBERS = /^[\s,]*$/
+const EMPTY_LIST_PATTERN = /^[\s,]*$/
 
 /**
  * Classifies an empty node. `stated` means that the file explicitly sets an empty value. Returns
  * undefined if the node is not empty.
  */
-function emptyFormOf(node: YamlNode, setting: Setting): Blank | 'stated' | undefined {
+function classifyEmpty(node: YamlNode, setting: Setting): Blank | 'stated' | undefined {
   if (node.kind === 'list') return node.items.length === 0 ? 'stated' : undefined
   if (node.kind === 'map') return node.entries.length === 0 ? 'stated' : undefined
   if (node.kind === 'null' || node.text === '') return node.blank ?? 'stated'
-  const isBlank = setting.node === 'list' ? NO_MEMBERS.test(node.text) : node.text.trim() === ''
+  const isBlank =
+    setting.node === 'list' ? EMPTY_LIST_PATTERN.test(node.text) : node.text.trim() === ''
   return isBlank ? 'nothing' : undefined
 }
 
@@ -89,7 +94,7 @@ function isRequired(setting: Setting): boolean {
 }
 
 /** Returns a hint on how to leave the setting empty on purpose. */
-function noneOf(setting: Setting): string {
+function explicitEmptyHint(setting: Setting): string {
   if (setting.node !== 'field') {
     return `write ${setting.node === 'section' ? '{}' : '[]'} to run without it`
   }

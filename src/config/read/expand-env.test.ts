@@ -52,7 +52,7 @@ test.each([
   ['${HOST:+other}', 'has ${HOST:+…}, which is not supported'],
   ['${HOST:=other}', 'has ${HOST:=…}, which is not supported'],
   ['${MISSING:${HOST}}', 'has a variable in the default of MISSING, which needs ${MISSING:-…}'],
-  ['${A:-'.repeat(10_000) + '}'.repeat(10_000), 'has more than 10 defaults in each other'],
+  ['${A:-'.repeat(10_000) + '}'.repeat(10_000), 'has more than 10 nested defaults'],
 ])('malformed reference %# is rejected', (written, refused) => {
   expect(expandEnv(written, env)).toEqual({ refused })
 })

@@ -22,30 +22,30 @@ interface Expanded {
  *
  * `$$` is a literal dollar sign. A dollar sign before anything else is left as is.
  */
-export function expandEnv(written: string, env: Environment, depth = 0): Expansion {
+export function expandEnv(input: string, env: Environment, depth = 0): Expansion {
   if (depth > DEPTH_MAX) return { refused: `has more than ${DEPTH_MAX} nested defaults` }
   const references = /\$\$|\$([A-Za-z_]\w*)|\$\{/g
   let text = ''
   let missing: string | undefined
-  let at = 0
-  for (let match = references.exec(written); match !== null; match = references.exec(written)) {
-    const [found, plain] = match
-    text += written.slice(at, match.index)
-    at = references.lastIndex
-    if (found !== '${') {
-      const value = plain === undefined ? '$' : valueOf(plain, env)
-      if (value.trim() === '') missing ??= plain
+  let offset = 0
+  for (let match = references.exec(input); match !== null; match = references.exec(input)) {
+    const [reference, bareName] = match
+    text += input.slice(offset, match.index)
+    offset = references.lastIndex
+    if (reference !== '${') {
+      const value = bareName === undefined ? '$' : getVariable(bareName, env)
+      if (value.trim() === '') missing ??= bareName
       text += value
       continue
     }
-    const end = closingBrace(written, at)
-    const part = end === undefined ? BROKEN : expandBraced(written.slice(at, end), env, depth)
+    const end = findClosingBrace(input, offset)
+    const part = end === undefined ? MALFORMED : expandBraced(input.slice(offset, end), env, depth)
     if ('refused' in part) return part
     text += part.text
     missing ??= part.missing
-    at = references.lastIndex = (end as number) + 1
+    offset = references.lastIndex = (end as number) + 1
   }
-  return { text: text + written.slice(at), missing }
+  return { text: text + input.slice(offset), missing }
 }
 
 /**
@@ -54,25 +54,25 @@ export function expandEnv(written: string, env: Environment, depth = 0): Expansi
  * known to anyone who can read the file. The result omits the default, which may itself be a
  * secret.
  */
-export function unexpanded(text: string): string | undefined {
+export function findUnexpandedVariable(text: string): string | undefined {
   return /\$\{[A-Za-z_]\w*(?::[^}]*)?\}|^\$[A-Z_][A-Z\d_]*$/.exec(text)?.[0].replace(/:.+/s, ':…}')
 }
 
 const DEPTH_MAX = 10
 const BRACED = /^([A-Za-z_]\w*)(?::([-?+=]?)([\s\S]*))?$/
-const BROKEN = { refused: 'has a ${ without a name or an end' }
+const MALFORMED = { refused: 'has a ${ without a name or an end' }
 
 /** `inner` is the text between `${` and `}`. */
 function expandBraced(inner: string, env: Environment, depth: number): Expansion {
   const [, name, operator = '', word = ''] = BRACED.exec(inner) ?? []
-  if (name === undefined) return BROKEN
+  if (name === undefined) return MALFORMED
   if (operator === '+' || operator === '=') {
     return { refused: `has \${${name}:${operator}…}, which is not supported` }
   }
   if (operator === '' && word.includes('${')) {
     return { refused: `has a variable in the default of ${name}, which needs \${${name}:-…}` }
   }
-  const value = valueOf(name, env)
+  const value = getVariable(name, env)
   if (value !== '' || operator === '') {
     const isMissing = value === '' ? inner === name : value.trim() === ''
     return { text: value || word, missing: isMissing ? name : undefined }
@@ -87,18 +87,22 @@ function expandBraced(inner: string, env: Environment, depth: number): Expansion
 }
 
 /** Returns the index of the `}` that closes the `${` before `start`. */
-function closingBrace(text: string, start: number): number | undefined {
-  const marks = /\$\$|\$\{|\}/g
-  marks.lastIndex = start
+function findClosingBrace(text: string, start: number): number | undefined {
+  const delimiters = /\$\$|\$\{|\}/g
+  delimiters.lastIndex = start
   let open = 1
-  for (let mark = marks.exec(text); mark !== null; mark = marks.exec(text)) {
-    if (mark[0] === '${') open += 1
-    else if (mark[0] === '}' && --open === 0) return mark.index
+  for (
+    let delimiter = delimiters.exec(text);
+    delimiter !== null;
+    delimiter = delimiters.exec(text)
+  ) {
+    if (delimiter[0] === '${') open += 1
+    else if (delimiter[0] === '}' && --open === 0) return delimiter.index
   }
   return undefined
 }
 
 /** Reads own properties only, so that `$constructor` counts as unset. */
-function valueOf(name: string, env: Environment): string {
+function getVariable(name: string, env: Environment): string {
   return Object.hasOwn(env, name) ? (env[name] ?? '') : ''
 }

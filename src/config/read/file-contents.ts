@@ -1,68 +1,71 @@
-import { unexpanded } from './expand-env.ts'
+import { findUnexpandedVariable } from './expand-env.ts'
 import type { Field } from '../schema/field.ts'
 import type { Diagnostics, Origin } from '../diagnostics/diagnostics.ts'
 import { readValueFile } from '../schema/secret-file.ts'
 import { SecretText } from '../schema/secret-text.ts'
 import type { Child } from '../schema/section.ts'
-import { nameOf, originOfKey, type SettingPath } from './setting-path.ts'
+import { getDisplayName, getKeyOrigin, type SettingPath } from './setting-path.ts'
 
 /** Looks up where each value in a section came from. */
 export interface SectionOrigins {
-  settingPathOf(child: Child): SettingPath
+  getSettingPath(child: Child): SettingPath
   /** Returns the flag that set the value, as the user typed it. */
-  flagOf(child: Child): string | undefined
+  getFlag(child: Child): string | undefined
 }
 
-interface Settling {
+interface FileContentOptions {
   readonly diagnostics: Diagnostics
   readonly origins: SectionOrigins
   /** If true, no files are opened. */
-  readonly skips: boolean
+  readonly skipFiles: boolean
 }
 
 /**
  * Stands in for a skipped file's content, so that validation sees a value that is set and long
  * enough.
  */
-const UNREAD = '?'.repeat(1_024)
+const SKIPPED_FILE_PLACEHOLDER = '?'.repeat(1_024)
 
 /**
  * Fills in the settings whose values are read from files (`orFile`). Returns the names of the
  * settings whose files were skipped.
  */
-export function settleContents(
+export function resolveFileContents(
   children: readonly Child[],
   values: Record<string, unknown>,
-  { diagnostics, origins, skips }: Settling,
+  { diagnostics, origins, skipFiles }: FileContentOptions,
 ): string[] {
-  const unread: string[] = []
-  for (const { file, content, field } of pairsOf(children)) {
+  const skippedNames: string[] = []
+  for (const { file, content, field } of findFileSettingPairs(children)) {
     const path = values[file.key]
     if (typeof path !== 'string' || path === '') continue
-    const winner = field.isEmpty(values[content.key]) ? 'file' : winnerOf(file, content, origins)
+    const winner = field.isEmpty(values[content.key])
+      ? 'file'
+      : resolveConflict(file, content, origins)
     if (winner === 'neither') {
-      const sentence = `${content.name} and ${file.name} cannot both be set`
-      diagnostics.report(origins.settingPathOf(file).path, sentence, originOf(file, origins))
+      const message = `${content.name} and ${file.name} cannot both be set`
+      diagnostics.report(origins.getSettingPath(file).path, message, getOrigin(file, origins))
     } else if (winner === 'content') {
       values[file.key] = ''
-    } else if (skips) {
-      values[content.key] = field.secret === true ? new SecretText(UNREAD) : UNREAD
-      unread.push(content.name)
+    } else if (skipFiles) {
+      values[content.key] =
+        field.secret === true ? new SecretText(SKIPPED_FILE_PLACEHOLDER) : SKIPPED_FILE_PLACEHOLDER
+      skippedNames.push(content.name)
     } else {
       const value = readContent({ path, field, file }, diagnostics, origins)
       if (value !== undefined) values[content.key] = value
     }
   }
-  return unread
+  return skippedNames
 }
 
 /**
  * Decides between a setting and its `_file` variant if both are set. A flag overrides the
  * configuration file; otherwise they conflict.
  */
-function winnerOf(file: Child, content: Child, origins: SectionOrigins) {
-  const isFlag = origins.flagOf(file) !== undefined
-  if (isFlag === (origins.flagOf(content) !== undefined)) return 'neither'
+function resolveConflict(file: Child, content: Child, origins: SectionOrigins) {
+  const isFlag = origins.getFlag(file) !== undefined
+  if (isFlag === (origins.getFlag(content) !== undefined)) return 'neither'
   return isFlag ? 'file' : 'content'
 }
 
@@ -71,51 +74,60 @@ function readContent(
   diagnostics: Diagnostics,
   origins: SectionOrigins,
 ): unknown {
-  const settingPath = origins.settingPathOf(file)
+  const settingPath = origins.getSettingPath(file)
   const read = readValueFile(path)
-  const variable = field.secret === true && 'text' in read ? unexpanded(read.text) : undefined
+  const variable =
+    field.secret === true && 'text' in read ? findUnexpandedVariable(read.text) : undefined
   if (variable !== undefined) {
-    const sentence = `${nameOf(settingPath)} has ${variable}, but variables in referenced files are not expanded`
-    diagnostics.report(settingPath.path, sentence, originOf(file, origins), { found: path })
+    const message =
+      `${getDisplayName(settingPath)} has ${variable}, but variables ` +
+      'in referenced files are not expanded'
+    diagnostics.report(settingPath.path, message, getOrigin(file, origins), { found: path })
     return undefined
   }
-  const parsed = 'refused' in read ? read : field.parse(read.text, nameOf(settingPath))
+  const parsed = 'refused' in read ? read : field.parse(read.text, getDisplayName(settingPath))
   if ('refused' in parsed) {
-    const sentence = 'refused' in read ? `${nameOf(settingPath)} ${read.refused}` : parsed.refused
+    const message =
+      'refused' in read ? `${getDisplayName(settingPath)} ${read.refused}` : parsed.refused
     if (field.options.mayBeWiped === true) {
       diagnostics.warn(
         settingPath.path,
-        `${sentence}; continuing without it`,
-        originOf(file, origins),
+        `${message}; continuing without it`,
+        getOrigin(file, origins),
       )
-      return field.ofFile?.(path, '')
+      return field.fromFile?.(path, '')
     }
-    diagnostics.report(settingPath.path, sentence, originOf(file, origins), { found: path })
+    diagnostics.report(settingPath.path, message, getOrigin(file, origins), { found: path })
     return undefined
   }
   if ('refused' in read) return undefined
-  const advice = field.advise?.(read.text)
-  if (advice !== undefined) {
-    diagnostics.warn(settingPath.path, `${nameOf(settingPath)} ${advice}`, originOf(file, origins))
+  const warning = field.advise?.(read.text)
+  if (warning !== undefined) {
+    diagnostics.warn(
+      settingPath.path,
+      `${getDisplayName(settingPath)} ${warning}`,
+      getOrigin(file, origins),
+    )
   }
-  const following = field.options.followsFile === true ? field.ofFile?.(path, read.text) : undefined
-  return following ?? parsed.value
+  const watchedValue =
+    field.options.followsFile === true ? field.fromFile?.(path, read.text) : undefined
+  return watchedValue ?? parsed.value
 }
 
-function originOf(child: Child, origins: SectionOrigins): Origin {
-  const flag = origins.flagOf(child)
+function getOrigin(child: Child, origins: SectionOrigins): Origin {
+  const flag = origins.getFlag(child)
   if (flag !== undefined) return { flag }
-  const settingPath = origins.settingPathOf(child)
-  return settingPath.node === undefined ? originOfKey(settingPath) : { range: settingPath.node }
+  const settingPath = origins.getSettingPath(child)
+  return settingPath.node === undefined ? getKeyOrigin(settingPath) : { range: settingPath.node }
 }
 
-interface Pair {
+interface FileSettingPair {
   readonly file: Child
   readonly content: Child
   readonly field: Field<unknown>
 }
 
-function pairsOf(children: readonly Child[]): Pair[] {
+function findFileSettingPairs(children: readonly Child[]): FileSettingPair[] {
   return children.flatMap((file) => {
     if (file.setting.node !== 'field' || file.setting.contentOf === undefined) return []
     const { contentOf } = file.setting

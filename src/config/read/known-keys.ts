@@ -1,5 +1,5 @@
 import { nearest } from '../diagnostics/nearest.ts'
-import { type Child, childrenOf, leavesOf, type Section } from '../schema/section.ts'
+import { type Child, getChildren, walkLeaves, type Section } from '../schema/section.ts'
 
 /** Looks up a section's settings by YAML key, including legacy aliases. */
 export class KnownKeys {
@@ -7,7 +7,7 @@ export class KnownKeys {
   private readonly byName = new Map<string, Child>()
 
   constructor(section: Section) {
-    this.children = childrenOf(section)
+    this.children = getChildren(section)
     for (const child of this.children) {
       for (const name of [child.name, ...(child.setting.options.aliases ?? [])]) {
         this.byName.set(name, child)
@@ -28,9 +28,9 @@ export class KnownKeys {
    * one or two other sections.
    */
   suggestion(name: string, root: Section): string | undefined {
-    const here = nearest(name, this.names)
-    if (here !== undefined) return here
-    const elsewhere = [...leavesOf(root)].filter(({ path }) => path.at(-1) === name)
+    const similar = nearest(name, this.names)
+    if (similar !== undefined) return similar
+    const elsewhere = [...walkLeaves(root)].filter(({ path }) => path.at(-1) === name)
     if (elsewhere.length === 0 || elsewhere.length > 2) return undefined
     return elsewhere.map(({ path }) => path.join('.')).join(' or ')
   }
@@ -38,7 +38,7 @@ export class KnownKeys {
 
 /** Returns the YAML keys of all secrets under `root`. Source lines with these keys are masked. */
 export function secretNames(root: Section): string[] {
-  return childrenOf(root).flatMap(({ name, setting }) => {
+  return getChildren(root).flatMap(({ name, setting }) => {
     if (setting.node === 'section') return secretNames(setting)
     if (setting.node === 'items') return secretNames(setting.of)
     const field = setting.node === 'list' ? setting.of : setting

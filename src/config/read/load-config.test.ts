@@ -224,7 +224,7 @@ test('a __proto__ key does not pollute any object', () => {
 })
 
 test("loadCommand returns the command's flags, positional arguments and configuration file", () => {
-  const own = section({ forward: text({ help }), verbose: flag({ help }) })
+  const flags = section({ forward: text({ help }), verbose: flag({ help }) })
   const file = fileOf('cluster: {node_id: $NAME}')
   const argv = [
     'http',
@@ -235,10 +235,10 @@ test("loadCommand returns the command's flags, positional arguments and configur
     'ep',
     '--forward=n1',
   ]
-  const loaded = loadCommand({ root, own, argv, env: { NAME: 'n2' } })
+  const loaded = loadCommand({ root, flags, argv, env: { NAME: 'n2' } })
   expect(loaded).toMatchObject({
     config: { cluster: { nodeId: 'n2' } },
-    own: { forward: 'n1', verbose: true },
+    flags: { forward: 'n1', verbose: true },
     positionals: ['http', 'ep'],
     file,
   })

@@ -1,6 +1,6 @@
 import { Composer, type CST, Parser, type YAMLError } from 'yaml'
 import type { Range } from '../diagnostics/source-file.ts'
-import { oddSpaces } from './pasted-text.ts'
+import { findUnusualSpaces } from './pasted-text.ts'
 import { type YamlNode, type YamlDiagnostic, YamlTree } from './yaml-tree.ts'
 
 /**
@@ -19,7 +19,7 @@ export interface ParsedYaml {
  * Converts CR-only line endings to LF. They are valid (YAML 1.2 §5.4), but the parser does not
  * support them.
  */
-export function withLineFeeds(text: string): string {
+export function normalizeLineEndings(text: string): string {
   // If the file has LF line endings, a lone CR is part of a value.
   return text.trimEnd().includes('\n') ? text : text.replace(/\r(?!\n)/g, '\n')
 }
@@ -27,38 +27,40 @@ export function withLineFeeds(text: string): string {
 /** Parses text that must contain exactly one non-empty YAML document. */
 export function parseYaml(text: string): ParsedYaml {
   const tokens = [...new Parser().parse(text)]
-  const levels = levelsOf(tokens)
+  const levels = groupByDepth(tokens)
   const tooDeep = levels[DEPTH_MAX]?.[0]
   if (tooDeep !== undefined) {
     const range = { start: tooDeep.offset, end: tooDeep.offset + 1 }
-    return broken({ text: `nested more than ${DEPTH_MAX} levels deep`, range })
+    return failedParse({ text: `nested more than ${DEPTH_MAX} levels deep`, range })
   }
-  const misread =
-    codeFence(text) ?? oddSpace(text, levels.flat()) ?? bareAddress(text, levels.flat())
-  if (misread !== undefined) return broken(misread)
+  const commonError =
+    findCodeFence(text) ??
+    findUnusualSpace(text, levels.flat()) ??
+    findUnquotedAddress(text, levels.flat())
+  if (commonError !== undefined) return failedParse(commonError)
   const options = { prettyErrors: false, logLevel: 'silent', uniqueKeys: false } as const
   const [document, second] = new Composer(options).compose(tokens, false, text.length)
   const [error] = document?.errors ?? []
-  if (error !== undefined) return broken(syntaxProblem(error, text, levels.flat()))
-  if (document === undefined) return broken(EMPTY)
+  if (error !== undefined) return failedParse(syntaxProblem(error, text, levels.flat()))
+  if (document === undefined) return failedParse(EMPTY)
   if (second !== undefined) {
     const start = second.range[0]
     const range = { start, end: start + 1 }
-    return broken({ text: 'the file holds more than one YAML document', range })
+    return failedParse({ text: 'the file holds more than one YAML document', range })
   }
   const { root, problems, complete } = new YamlTree(document)
   if (!complete) return { root: undefined, problems }
-  return root.kind === 'null' ? broken(EMPTY) : { root, problems }
+  return root.kind === 'null' ? failedParse(EMPTY) : { root, problems }
 }
 
 const EMPTY: YamlDiagnostic = { text: 'the file is empty' }
 
-function broken(problem: YamlDiagnostic): ParsedYaml {
+function failedParse(problem: YamlDiagnostic): ParsedYaml {
   return { root: undefined, problems: [problem] }
 }
 
 /** Rewrites the parser's messages so that they need no knowledge of YAML's grammar. */
-const SYNTAX: readonly (readonly [pattern: RegExp, text: string])[] = [
+const SYNTAX_MESSAGES: readonly (readonly [pattern: RegExp, text: string])[] = [
   [/^Tabs are not allowed/, 'a tab is used as indentation; YAML takes spaces only'],
   [/^Missing closing ['"]quote/, 'the closing quote is missing'],
   [/^Implicit keys need to be on a single line/, 'a colon is missing after the key'],
@@ -80,19 +82,24 @@ function syntaxProblem(
   tokens: readonly CST.Token[],
 ): YamlDiagnostic {
   const inFlow = message.startsWith('Missing , or :') && text.slice(start - 1, start + 1) === '${'
-  const plain = inFlow
+  const friendlyMessage = inFlow
     ? 'a ${VARIABLE} inside [ ] or { } must be written in quotes'
-    : SYNTAX.find(([pattern]) => pattern.test(message))?.[1]
-  const opening = plain?.startsWith('the closing') === true ? lastOpen(tokens) : undefined
+    : SYNTAX_MESSAGES.find(([pattern]) => pattern.test(message))?.[1]
+  const opening =
+    friendlyMessage?.startsWith('the closing') === true ? findUnclosedDelimiter(tokens) : undefined
   const range = opening ?? { start, end }
-  return { text: plain ?? `not valid YAML: ${message}`, range, isQuoting: plain === undefined }
+  return {
+    text: friendlyMessage ?? `not valid YAML: ${message}`,
+    range,
+    quotesSource: friendlyMessage === undefined,
+  }
 }
 
 /**
  * Finds the first unusual Unicode space used in place of a plain one, outside quoted and block
  * scalars.
  */
-function oddSpace(text: string, tokens: readonly CST.Token[]): YamlDiagnostic | undefined {
+function findUnusualSpace(text: string, tokens: readonly CST.Token[]): YamlDiagnostic | undefined {
   const isLiteral = new Uint8Array(text.length)
   for (const token of tokens) {
     if (token.type === 'block-scalar') {
@@ -102,7 +109,7 @@ function oddSpace(text: string, tokens: readonly CST.Token[]): YamlDiagnostic | 
       isLiteral.fill(1, token.offset, token.offset + token.source.length)
     }
   }
-  for (const { offset, name } of oddSpaces(text)) {
+  for (const { offset, name } of findUnusualSpaces(text)) {
     if (isLiteral[offset] === 1) continue
     const range = { start: offset, end: offset + 1 }
     return { text: `this is ${name}; replace it with a plain space`, range }
@@ -110,7 +117,7 @@ function oddSpace(text: string, tokens: readonly CST.Token[]): YamlDiagnostic | 
   return undefined
 }
 
-function codeFence(text: string): YamlDiagnostic | undefined {
+function findCodeFence(text: string): YamlDiagnostic | undefined {
   const start = /^\s*(?=```)/.exec(text)?.[0].length
   if (start === undefined) return undefined
   return { text: 'the lines with ``` are Markdown; delete them', range: { start, end: start + 3 } }
@@ -120,21 +127,24 @@ function codeFence(text: string): YamlDiagnostic | undefined {
  * Finds an unquoted IPv6 address such as `[::1]:3000`, which YAML parses as a list followed by
  * extra text.
  */
-function bareAddress(text: string, tokens: readonly CST.Token[]): YamlDiagnostic | undefined {
+function findUnquotedAddress(
+  text: string,
+  tokens: readonly CST.Token[],
+): YamlDiagnostic | undefined {
   const address = /\[[\da-f.]*:[\da-f.]*:[\da-f:.]*(?:%\w+)?\]:\d+/iy
   for (const { type, offset } of tokens) {
     address.lastIndex = offset
     const found = type === 'flow-collection' ? address.exec(text)?.[0] : undefined
     if (found === undefined) continue
     const range = { start: offset, end: offset + found.length }
-    const sentence = `YAML reads [ as a list; write the address in quotes: "${found}"`
-    return { text: sentence, range, isQuoting: true, isOfValue: true }
+    const message = `YAML reads [ as a list; write the address in quotes: "${found}"`
+    return { text: message, range, quotesSource: true, isAboutValue: true }
   }
   return undefined
 }
 
 /** Finds the unclosed quote or bracket. The parser itself reports the end of the file. */
-function lastOpen(tokens: readonly CST.Token[]): Range | undefined {
+function findUnclosedDelimiter(tokens: readonly CST.Token[]): Range | undefined {
   const open = tokens.filter(
     (token) =>
       (token.type === 'flow-collection' && token.end.length === 0) ||
@@ -146,17 +156,17 @@ function lastOpen(tokens: readonly CST.Token[]): Range | undefined {
 }
 
 /** Groups the tokens by nesting level, outermost first, stopping one level past the limit. */
-function levelsOf(tokens: readonly CST.Token[]): CST.Token[][] {
+function groupByDepth(tokens: readonly CST.Token[]): CST.Token[][] {
   const levels: CST.Token[][] = []
   let level = [...tokens]
   while (level.length > 0 && levels.length <= DEPTH_MAX) {
     levels.push(level)
-    level = level.flatMap(childrenOf)
+    level = level.flatMap(getChildTokens)
   }
   return levels
 }
 
-function childrenOf(token: CST.Token): CST.Token[] {
+function getChildTokens(token: CST.Token): CST.Token[] {
   if (token.type === 'document') return token.value === undefined ? [] : [token.value]
   if (!('items' in token)) return []
   return token.items

@@ -1,17 +1,17 @@
 /** Detects characters introduced by pasting text from web pages and word processors. */
 
 /** No-break, special-width and zero-width spaces. YAML treats them as ordinary characters. */
-const ODD = String.raw`[\u00a0\u2000-\u200b\u202f\u205f\u2060\u3000]`
+const UNUSUAL_SPACE = String.raw`[\u00a0\u2000-\u200b\u202f\u205f\u2060\u3000]`
 
 /** Matches an unusual space in the indentation or around a key's colon. */
-const IN_STRUCTURE = new RegExp(String.raw`^[ -]*(?:[\w.-]+:?)?${ODD}`, 'gm')
-const AT_EDGE = new RegExp(`^${ODD}|${ODD}(?:$|#)`)
+const IN_STRUCTURE = new RegExp(String.raw`^[ -]*(?:[\w.-]+:?)?${UNUSUAL_SPACE}`, 'gm')
+const AT_EDGE = new RegExp(`^${UNUSUAL_SPACE}|${UNUSUAL_SPACE}(?:$|#)`)
 
 /**
  * Checks an unquoted value for paste artifacts. Returns an error phrase to append to the setting's
  * name.
  */
-export function pastedIn(value: string): string | undefined {
+export function findPasteArtifact(value: string): string | undefined {
   const space = AT_EDGE.exec(value)?.[0]
   if (space !== undefined) return `begins or ends with ${spaceName(space)}; delete it`
   if (/^[“”„‘’].*[“”‘’]$/s.test(value)) return 'is in typographic quotes; write " instead'
@@ -22,12 +22,12 @@ export function pastedIn(value: string): string | undefined {
  * Yields the positions where an unusual space may have replaced a plain space in the YAML
  * structure.
  */
-export function* oddSpaces(text: string): Generator<{ offset: number; name: string }> {
-  for (const { 0: found, index } of text.matchAll(IN_STRUCTURE)) {
-    const offset = index + found.length - 1
+export function* findUnusualSpaces(text: string): Generator<{ offset: number; name: string }> {
+  for (const { 0: match, index } of text.matchAll(IN_STRUCTURE)) {
+    const offset = index + match.length - 1
     // In `- two words`, the space is part of the value.
-    const isInValue = /\w$/.test(found.slice(0, -1)) && text[offset + 1] !== ':'
-    if (!isInValue) yield { offset, name: spaceName(found.slice(-1)) }
+    const isInValue = /\w$/.test(match.slice(0, -1)) && text[offset + 1] !== ':'
+    if (!isInValue) yield { offset, name: spaceName(match.slice(-1)) }
   }
 }
 

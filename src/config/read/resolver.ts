@@ -1,16 +1,16 @@
 import { unreachable } from '../../std/assert.ts'
 import { maskUrls } from '../../std/mask-url.ts'
-import { EmptyValues } from './empty-values.ts'
+import { EmptyValueChecker } from './empty-values.ts'
 import type { Environment } from './expand-env.ts'
-import { settleContents, type SectionOrigins } from './file-contents.ts'
+import { resolveFileContents, type SectionOrigins } from './file-contents.ts'
 import type { Diagnostics, Origin } from '../diagnostics/diagnostics.ts'
-import type { FlagText, FlagTexts } from './flags.ts'
+import type { FlagOccurrence, FlagOccurrences } from './flags.ts'
 import { holdsSecrets, KnownKeys } from './known-keys.ts'
-import { flagName, spokenName } from '../schema/names.ts'
+import { flagName, toDisplayName } from '../schema/names.ts'
 import type { Range } from '../diagnostics/source-file.ts'
-import type { ValueSource } from '../schema/settled-values.ts'
+import type { ValueSource } from '../schema/setting-values.ts'
 import type { Child, Diagnostic, Items, Section } from '../schema/section.ts'
-import { originOfKey, reportMissing, reportShape, type SettingPath } from './setting-path.ts'
+import { getKeyOrigin, reportMissing, reportWrongShape, type SettingPath } from './setting-path.ts'
 import { LIST_SYNTAX, ValueReader } from './value-reader.ts'
 import { VariableDefaults } from './variable-defaults.ts'
 import type { YamlEntry, YamlNode } from './yaml-tree.ts'
@@ -28,11 +28,11 @@ interface LocatedDiagnostic {
  * - `check`: also check that the other files are usable.
  * - `skip`: open no files.
  */
-export type FileUse = 'read' | 'check' | 'skip'
+export type FileMode = 'read' | 'check' | 'skip'
 
 export interface ResolverSources {
-  readonly files?: FileUse
-  readonly flags: FlagTexts
+  readonly files?: FileMode
+  readonly flags: FlagOccurrences
   readonly env?: Environment
   /** Whether variables in the file's values are expanded. */
   readonly expandEnv?: boolean
@@ -49,10 +49,10 @@ export interface ResolverSources {
  */
 export class Resolver {
   private readonly root: Section
-  private readonly flags: FlagTexts
-  private readonly files: FileUse
+  private readonly flags: FlagOccurrences
+  private readonly files: FileMode
   private readonly diagnostics: Diagnostics
-  private readonly empties: EmptyValues
+  private readonly emptyChecker: EmptyValueChecker
   private readonly values: ValueReader
   private readonly variables: VariableDefaults
   /** The source of each resolved value, by path. */
@@ -64,11 +64,11 @@ export class Resolver {
     this.root = root
     this.flags = flags
     this.diagnostics = diagnostics
-    this.empties = new EmptyValues(diagnostics, sources.isStored === true)
+    this.emptyChecker = new EmptyValueChecker(diagnostics, sources.isStored === true)
     this.values = new ValueReader(diagnostics, {
       env: expandEnv ? env : undefined,
       readsFiles: files !== 'skip',
-      empties: this.empties,
+      emptyChecker: this.emptyChecker,
     })
     this.variables = new VariableDefaults(env, diagnostics)
   }
@@ -80,9 +80,9 @@ export class Resolver {
     return this.section(this.root, { path: [], node })
   }
 
-  private section(section: Section, given: SettingPath): object {
-    const settingPath = withSwitch(section, given)
-    const before = this.diagnostics.list.length
+  private section(section: Section, rawPath: SettingPath): object {
+    const settingPath = expandBooleanShorthand(section, rawPath)
+    const errorCountBefore = this.diagnostics.list.length
     const keys = new KnownKeys(section)
     if (
       settingPath.node !== undefined &&
@@ -92,37 +92,41 @@ export class Resolver {
       const switches = section.options.off === undefined ? [] : ['true', 'false']
       const allowed = [...switches, ...keys.names].join(', ')
       const secret = holdsSecrets(section)
-      reportShape(this.diagnostics, settingPath, { shape: 'a section', allowed, secret })
+      reportWrongShape(this.diagnostics, settingPath, { shape: 'a section', allowed, secret })
       return {}
     }
     const entries = this.entries(keys, settingPath)
     const origins = this.origins(section, settingPath, entries)
     const values = keys.children.map(
-      (child) => [child.key, this.setting(child, origins.settingPathOf(child))] as const,
+      (child) => [child.key, this.setting(child, origins.getSettingPath(child))] as const,
     )
     const config: Record<string, unknown> = Object.fromEntries(values)
-    const skips = this.files === 'skip'
+    const skipFiles = this.files === 'skip'
     const { diagnostics } = this
-    const unread = settleContents(keys.children, config, { diagnostics, origins, skips })
-    this.variables.settle(keys.children, config, origins)
-    settleDefaults(section.options.defaults?.(config) ?? {}, config, {
+    const skippedNames = resolveFileContents(keys.children, config, {
+      diagnostics,
+      origins,
+      skipFiles,
+    })
+    this.variables.apply(keys.children, config, origins)
+    applyComputedDefaults(section.options.defaults?.(config) ?? {}, config, {
       children: keys.children,
       origins,
     })
-    const report = (found: Iterable<Diagnostic> = []): void => {
-      for (const diagnostic of found) {
+    const report = (results: Iterable<Diagnostic> = []): void => {
+      for (const diagnostic of results) {
         const { place, text, origin } = this.locate(diagnostic, settingPath, entries)
-        if (!unread.includes(place.at ?? '')) diagnostics.reportSection(place, text, origin)
+        if (!skippedNames.includes(place.at ?? '')) diagnostics.reportSection(place, text, origin)
       }
     }
-    if (diagnostics.list.length === before) report(section.options.check?.(config))
-    if (diagnostics.list.length === before && this.files === 'check') {
+    if (diagnostics.list.length === errorCountBefore) report(section.options.check?.(config))
+    if (diagnostics.list.length === errorCountBefore && this.files === 'check') {
       report(section.options.checkFiles?.(config))
     }
-    if (this.diagnostics.list.length === before) {
+    if (this.diagnostics.list.length === errorCountBefore) {
       for (const diagnostic of section.options.advise?.(config) ?? []) {
         const { place, text, origin } = this.locate(diagnostic, settingPath, entries)
-        this.diagnostics.warnOfSection(place, text, origin)
+        this.diagnostics.warnSection(place, text, origin)
       }
     }
     return config
@@ -136,32 +140,33 @@ export class Resolver {
     const names = new Set(Array.from(entries.values(), ({ name }) => name))
     const isPrinted = printedKeys?.every((name) => names.has(name)) ?? false
     return {
-      settingPathOf: (child) => {
+      getSettingPath: (child) => {
         const entry = entries.get(child)
         const path = [...settingPath.path, child.name]
         return { path, key: entry?.key ?? settingPath.key, node: entry?.value, isPrinted }
       },
-      flagOf: ({ name }) => this.flagsOf([...settingPath.path, name]).at(-1)?.written,
+      getFlag: ({ name }) => this.getFlags([...settingPath.path, name]).at(-1)?.rawName,
     }
   }
 
   private setting({ name, setting }: Child, settingPath: SettingPath): unknown {
-    const flags = this.flagsOf(settingPath.path)
+    const flags = this.getFlags(settingPath.path)
     const fileSource = settingPath.node === undefined ? 'default' : 'file'
     this.valueSources.set(settingPath.path.join('.'), flags.length > 0 ? 'flag' : fileSource)
     const { deprecated } = setting.options
     if (deprecated !== undefined && (settingPath.node !== undefined || flags.length > 0)) {
-      const flag = flags.at(-1)?.written
-      const origin = flag === undefined ? originOfKey(settingPath) : { flag }
+      const flag = flags.at(-1)?.rawName
+      const origin = flag === undefined ? getKeyOrigin(settingPath) : { flag }
       this.diagnostics.warn(
         settingPath.path,
-        `${spokenName(name)} is deprecated: ${deprecated}`,
+        `${toDisplayName(name)} is deprecated: ${deprecated}`,
         origin,
       )
     }
     switch (setting.node) {
       case 'section':
-        if (!this.hasFlagsBelow(settingPath.path)) this.empties.refusesNode(setting, settingPath)
+        if (!this.hasFlagsBelow(settingPath.path))
+          this.emptyChecker.rejectEmptyNode(setting, settingPath)
         return this.section(setting, settingPath)
       case 'items':
         return this.items(setting, settingPath)
@@ -176,40 +181,48 @@ export class Resolver {
 
   private items(items: Items, settingPath: SettingPath): readonly object[] {
     const { node, path } = settingPath
-    if (this.empties.refusesNode(items, settingPath)) return []
+    if (this.emptyChecker.rejectEmptyNode(items, settingPath)) return []
     if (node === undefined || node.kind === 'null') {
       if (items.options.required === true) reportMissing(this.diagnostics, settingPath)
       return []
     }
     if (node.kind !== 'list') {
       const secret = holdsSecrets(items.of)
-      reportShape(this.diagnostics, settingPath, { shape: 'a list', allowed: LIST_SYNTAX, secret })
+      reportWrongShape(this.diagnostics, settingPath, {
+        shape: 'a list',
+        allowed: LIST_SYNTAX,
+        secret,
+      })
       return []
     }
     return node.items.map((item, index) => {
-      const here = [...path.slice(0, -1), `${path.at(-1)}[${index}]`]
+      const itemPath = [...path.slice(0, -1), `${path.at(-1)}[${index}]`]
       if (items.options.called !== undefined) {
-        this.diagnostics.call(here, calledBy(items.options.called, item))
+        this.diagnostics.setItemName(itemPath, getItemName(items.options.called, item))
       }
-      return this.section(items.of, { path: here, key: startOf(item), node: item })
+      return this.section(items.of, { path: itemPath, key: getItemRange(item), node: item })
     })
   }
 
   /** Matches the file's entries to this section's settings, and reports unknown keys. */
   private entries(keys: KnownKeys, settingPath: SettingPath): Map<Child, YamlEntry> {
-    const found = new Map<Child, YamlEntry>()
+    const matched = new Map<Child, YamlEntry>()
     const { node } = settingPath
-    if (node?.kind !== 'map') return found
+    if (node?.kind !== 'map') return matched
     for (const entry of node.entries) {
       const child = keys.find(entry.name)
-      if (child === undefined) this.unknownKey(entry, keys, settingPath)
-      else if (!found.has(child)) found.set(child, entry)
-      else this.sameSetting(entry, found.get(child)?.name ?? '', settingPath)
+      if (child === undefined) this.reportUnknownKey(entry, keys, settingPath)
+      else if (!matched.has(child)) matched.set(child, entry)
+      else this.reportDuplicateSetting(entry, matched.get(child)?.name ?? '', settingPath)
     }
-    return found
+    return matched
   }
 
-  private unknownKey({ name, key }: YamlEntry, keys: KnownKeys, settingPath: SettingPath): void {
+  private reportUnknownKey(
+    { name, key }: YamlEntry,
+    keys: KnownKeys,
+    settingPath: SettingPath,
+  ): void {
     const suggestion = keys.suggestion(name, this.root)
     const allowed = suggestion === undefined ? keys.names.join(', ') : undefined
     const origin = { range: key, hide: 'rest' } as const
@@ -218,7 +231,11 @@ export class Resolver {
   }
 
   /** Reports a setting that is set under both its current name and a legacy alias. */
-  private sameSetting({ name, key }: YamlEntry, other: string, settingPath: SettingPath): void {
+  private reportDuplicateSetting(
+    { name, key }: YamlEntry,
+    other: string,
+    settingPath: SettingPath,
+  ): void {
     const text = `${other} and ${name} are two names of one setting`
     const origin = { range: key, hide: 'rest' } as const
     this.diagnostics.report([...settingPath.path, name], text, origin)
@@ -232,11 +249,11 @@ export class Resolver {
   ): LocatedDiagnostic {
     const { at, text } =
       typeof diagnostic === 'string' ? { at: undefined, text: diagnostic } : diagnostic
-    const keyOf = (name?: string) => [...entries].find(([child]) => child.name === name)?.[1].key
-    const key = keyOf(at) ?? keyOf(`${at}_file`) ?? settingPath.key
-    const flag = at === undefined ? undefined : this.flagsOf([...settingPath.path, at]).at(-1)
+    const findKey = (name?: string) => [...entries].find(([child]) => child.name === name)?.[1].key
+    const key = findKey(at) ?? findKey(`${at}_file`) ?? settingPath.key
+    const flag = at === undefined ? undefined : this.getFlags([...settingPath.path, at]).at(-1)
     const origin =
-      flag === undefined ? originOfKey({ ...settingPath, key }) : { flag: flag.written }
+      flag === undefined ? getKeyOrigin({ ...settingPath, key }) : { flag: flag.rawName }
     return { place: { section: settingPath.path, at }, text, origin }
   }
 
@@ -244,7 +261,7 @@ export class Resolver {
     return [...this.flags.keys()].some((name) => name.startsWith(`${flagName(path)}.`))
   }
 
-  private flagsOf(path: readonly string[]): readonly FlagText[] {
+  private getFlags(path: readonly string[]): readonly FlagOccurrence[] {
     return this.flags.get(flagName(path)) ?? []
   }
 }
@@ -253,14 +270,15 @@ export class Resolver {
  * Applies computed defaults, which depend on other settings, to settings not set by a flag or the
  * file.
  */
-function settleDefaults(
+function applyComputedDefaults(
   defaults: Readonly<Record<string, unknown>>,
   config: Record<string, unknown>,
   { children, origins }: { children: readonly Child[]; origins: SectionOrigins },
 ): void {
   for (const child of children.filter(({ key }) => key in defaults)) {
-    const isWritten = origins.settingPathOf(child).node?.kind === 'text'
-    if (!isWritten && origins.flagOf(child) === undefined) config[child.key] = defaults[child.key]
+    const isSetInFile = origins.getSettingPath(child).node?.kind === 'text'
+    if (!isSetInFile && origins.getFlag(child) === undefined)
+      config[child.key] = defaults[child.key]
   }
 }
 
@@ -268,7 +286,7 @@ function settleDefaults(
  * Returns the range to highlight for a setting missing from a list item. Uses its first key,
  * because values may be secrets.
  */
-function startOf(item: YamlNode): Range {
+function getItemRange(item: YamlNode): Range {
   return (item.kind === 'map' ? item.entries[0]?.key : undefined) ?? item
 }
 
@@ -276,7 +294,10 @@ function startOf(item: YamlNode): Range {
  * Expands the shorthand `access_log: false` to `access_log: { disable: true }`. The `off` option
  * names the key, here `disable`.
  */
-function withSwitch({ options: { off } }: Section, settingPath: SettingPath): SettingPath {
+function expandBooleanShorthand(
+  { options: { off } }: Section,
+  settingPath: SettingPath,
+): SettingPath {
   const { node } = settingPath
   if (off === undefined || node?.kind !== 'text' || !/^(true|false)$/.test(node.text))
     return settingPath
@@ -289,7 +310,7 @@ function withSwitch({ options: { off } }: Section, settingPath: SettingPath): Se
  * Returns a list item's display name, e.g. `listener: orders`, or just `listener` if it has no
  * name.
  */
-function calledBy({ noun, by }: { readonly noun: string; readonly by: string }, item: YamlNode) {
+function getItemName({ noun, by }: { readonly noun: string; readonly by: string }, item: YamlNode) {
   const entry = item.kind === 'map' ? item.entries.find(({ name }) => name === by) : undefined
   return entry?.value.kind === 'text' ? `${noun}: ${maskUrls(entry.value.text)}` : noun
 }

@@ -1,5 +1,5 @@
 import type { Diagnostics, Origin } from '../diagnostics/diagnostics.ts'
-import { spokenName } from '../schema/names.ts'
+import { toDisplayName } from '../schema/names.ts'
 import type { Range } from '../diagnostics/source-file.ts'
 import type { YamlNode } from './yaml-tree.ts'
 
@@ -17,16 +17,16 @@ export interface SettingPath {
 }
 
 /** Returns the setting's name as used in messages, e.g. `bind addr`. */
-export function nameOf({ path }: SettingPath): string {
-  return path.length === 0 ? 'the file' : spokenName(path.at(-1) as string)
+export function getDisplayName({ path }: SettingPath): string {
+  return path.length === 0 ? 'the file' : toDisplayName(path.at(-1) as string)
 }
 
-export function originOfKey({ key }: SettingPath): Origin {
+export function getKeyOrigin({ key }: SettingPath): Origin {
   return key === undefined ? undefined : { range: key, hide: 'rest' }
 }
 
 /** The shape of the value that a setting expects. */
-export interface Wanted {
+export interface ExpectedShape {
   readonly shape: 'a section' | 'a list' | 'a list of single values' | 'a single value'
   readonly allowed: string
   readonly secret: boolean
@@ -34,19 +34,23 @@ export interface Wanted {
 
 const SHAPES = { text: 'a single value', null: 'nothing', list: 'a list', map: 'a section' }
 
-export function reportShape(
+export function reportWrongShape(
   diagnostics: Diagnostics,
   settingPath: SettingPath,
-  wanted: Wanted,
+  expected: ExpectedShape,
 ): void {
   const { node, path } = settingPath
   if (node === undefined) return
-  const shape = path.length === 0 ? 'made of keys and values' : wanted.shape
-  const origin = { range: node, hide: wanted.secret ? 'value' : 'nothing' } as const
-  const details = { found: SHAPES[node.kind], allowed: wanted.allowed }
-  diagnostics.report(path, `${nameOf(settingPath)} must be ${shape}`, origin, details)
+  const shape = path.length === 0 ? 'made of keys and values' : expected.shape
+  const origin = { range: node, hide: expected.secret ? 'value' : 'nothing' } as const
+  const details = { found: SHAPES[node.kind], allowed: expected.allowed }
+  diagnostics.report(path, `${getDisplayName(settingPath)} must be ${shape}`, origin, details)
 }
 
 export function reportMissing(diagnostics: Diagnostics, settingPath: SettingPath): void {
-  diagnostics.report(settingPath.path, `missing ${nameOf(settingPath)}`, originOfKey(settingPath))
+  diagnostics.report(
+    settingPath.path,
+    `missing ${getDisplayName(settingPath)}`,
+    getKeyOrigin(settingPath),
+  )
 }

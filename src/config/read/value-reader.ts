@@ -1,33 +1,33 @@
 import { maskUrls } from '../../std/mask-url.ts'
-import { type Environment, expandEnv, unexpanded } from './expand-env.ts'
-import type { EmptyValues } from './empty-values.ts'
+import { type Environment, expandEnv, findUnexpandedVariable } from './expand-env.ts'
+import type { EmptyValueChecker } from './empty-values.ts'
 import type { Field } from '../schema/field.ts'
 import type { Diagnostics, Origin } from '../diagnostics/diagnostics.ts'
-import type { FlagText } from './flags.ts'
+import type { FlagOccurrence } from './flags.ts'
 import { nearest } from '../diagnostics/nearest.ts'
 import type { List } from '../schema/section.ts'
 import {
-  nameOf,
-  originOfKey,
+  getDisplayName,
+  getKeyOrigin,
   reportMissing,
-  reportShape,
+  reportWrongShape,
   type SettingPath,
 } from './setting-path.ts'
-import { pastedIn } from './pasted-text.ts'
+import { findPasteArtifact } from './pasted-text.ts'
 import type { YamlNode, YamlText } from './yaml-tree.ts'
 
 /** An unparsed value and its origin. */
-interface Written {
+interface RawValue {
   readonly text: string
   /** Set if variables were not expanded: the `allowed` hint to show if the value contains one. */
-  readonly literal?: string | undefined
+  readonly unexpandedHint?: string | undefined
   readonly origin: Origin
 }
 
 interface ReaderOptions {
   readonly env: Environment | undefined
   readonly readsFiles: boolean
-  readonly empties: EmptyValues
+  readonly emptyChecker: EmptyValueChecker
 }
 
 /** Resolves one setting's value from flags, the file and the default. */
@@ -36,42 +36,46 @@ export class ValueReader {
   /** Only set if variable expansion is enabled. */
   private readonly env: Environment | undefined
   private readonly readsFiles: boolean
-  private readonly empties: EmptyValues
+  private readonly emptyChecker: EmptyValueChecker
 
-  constructor(diagnostics: Diagnostics, { env, readsFiles, empties }: ReaderOptions) {
+  constructor(diagnostics: Diagnostics, { env, readsFiles, emptyChecker }: ReaderOptions) {
     this.readsFiles = readsFiles
     this.diagnostics = diagnostics
     this.env = env
-    this.empties = empties
+    this.emptyChecker = emptyChecker
   }
 
   /** Resolves a scalar field. The last flag wins, but the file's value is still validated. */
-  field(field: Field<unknown>, settingPath: SettingPath, flags: readonly FlagText[]): unknown {
+  field(
+    field: Field<unknown>,
+    settingPath: SettingPath,
+    flags: readonly FlagOccurrence[],
+  ): unknown {
     const { node } = settingPath
-    if (this.empties.refusesFlags(field, settingPath, flags)) return field.initial
-    const before = this.diagnostics.list.length
-    const texts: Written[] = flags.map(({ written, text }) => ({
+    if (this.emptyChecker.rejectEmptyFlags(field, settingPath, flags)) return field.initial
+    const errorCountBefore = this.diagnostics.list.length
+    const rawValues: RawValue[] = flags.map(({ rawName: raw, text }) => ({
       text,
-      literal: LITERAL_FLAG,
-      origin: { flag: written },
+      unexpandedHint: UNEXPANDED_FLAG_HINT,
+      origin: { flag: raw },
     }))
-    if (node?.kind === 'text') texts.unshift(...this.expanded(field, settingPath, node))
+    if (node?.kind === 'text') rawValues.unshift(...this.expandValue(field, settingPath, node))
     else if (node !== undefined && node.kind !== 'null') {
       const { allowed, secret = false } = field
-      reportShape(this.diagnostics, settingPath, { shape: 'a single value', allowed, secret })
+      reportWrongShape(this.diagnostics, settingPath, { shape: 'a single value', allowed, secret })
       return field.initial
     }
-    if (flags.length === 0 && this.diagnostics.list.length === before) {
-      if (this.empties.refusesNode(field, settingPath)) return field.initial
+    if (flags.length === 0 && this.diagnostics.list.length === errorCountBefore) {
+      if (this.emptyChecker.rejectEmptyNode(field, settingPath)) return field.initial
       // `${VAR:}` may have expanded to nothing.
-      const isLost = node !== undefined && texts.every(({ text }) => text.trim() === '')
-      if (isLost && this.empties.of(field, settingPath) === 'refused') {
-        this.empties.refuse(field, settingPath)
+      const isEmptyValue = node !== undefined && rawValues.every(({ text }) => text.trim() === '')
+      if (isEmptyValue && this.emptyChecker.getPolicy(field, settingPath) === 'refused') {
+        this.emptyChecker.reportEmpty(field, settingPath)
         return field.initial
       }
     }
-    if (texts.length > 0)
-      return texts.map((written) => this.parse(field, settingPath, written)).at(-1)
+    if (rawValues.length > 0)
+      return rawValues.map((raw) => this.parse(field, settingPath, raw)).at(-1)
     if (field.options.required === true && field.isEmpty(field.initial)) {
       reportMissing(this.diagnostics, settingPath)
     }
@@ -79,25 +83,30 @@ export class ValueReader {
   }
 
   /** Resolves a list. Repeated flags accumulate, and replace the file's values. */
-  list(list: List<unknown>, settingPath: SettingPath, flags: readonly FlagText[]): unknown {
-    if (this.empties.refusesFlags(list, settingPath, flags)) return list.initial
-    if (flags.length === 0 && this.empties.refusesNode(list, settingPath)) return list.initial
-    const before = this.diagnostics.list.length
-    const fromFile = this.fileTexts(list, settingPath)
-    if (flags.length === 0 && this.diagnostics.list.length === before && !fromFile?.length) {
-      this.checkLostMembers(list, settingPath)
+  list(list: List<unknown>, settingPath: SettingPath, flags: readonly FlagOccurrence[]): unknown {
+    if (this.emptyChecker.rejectEmptyFlags(list, settingPath, flags)) return list.initial
+    if (flags.length === 0 && this.emptyChecker.rejectEmptyNode(list, settingPath))
+      return list.initial
+    const errorCountBefore = this.diagnostics.list.length
+    const fromFile = this.readListItems(list, settingPath)
+    if (
+      flags.length === 0 &&
+      this.diagnostics.list.length === errorCountBefore &&
+      !fromFile?.length
+    ) {
+      this.checkEmptyList(list, settingPath)
     }
-    const fromFlags = flags.flatMap(({ written, text }) =>
+    const fromFlags = flags.flatMap(({ rawName: raw, text }) =>
       list.isPairs
-        ? { text, origin: { flag: written }, literal: LITERAL_FLAG }
-        : splitList(list, { text, origin: { flag: written }, literal: LITERAL_FLAG }),
+        ? { text, origin: { flag: raw }, unexpandedHint: UNEXPANDED_FLAG_HINT }
+        : splitList(list, { text, origin: { flag: raw }, unexpandedHint: UNEXPANDED_FLAG_HINT }),
     )
-    const fileValues = fromFile?.map((written) => this.parse(list.of, settingPath, written))
-    const flagValues = fromFlags.map((written) => this.parse(list.of, settingPath, written))
+    const fileValues = fromFile?.map((raw) => this.parse(list.of, settingPath, raw))
+    const flagValues = fromFlags.map((raw) => this.parse(list.of, settingPath, raw))
     const values = flags.length > 0 ? flagValues : (fileValues ?? list.initial)
     const refused = list.options.check?.(values)
     if (refused !== undefined)
-      this.diagnostics.report(settingPath.path, refused, originOfKey(settingPath))
+      this.diagnostics.report(settingPath.path, refused, getKeyOrigin(settingPath))
     if (list.options.required === true && values.length === 0)
       reportMissing(this.diagnostics, settingPath)
     return values
@@ -107,110 +116,122 @@ export class ValueReader {
    * Reports a list that resolved to empty, as `[null]` and `["${VAR:}"]` do, if its policy forbids
    * that.
    */
-  private checkLostMembers(list: List<unknown>, settingPath: SettingPath): void {
+  private checkEmptyList(list: List<unknown>, settingPath: SettingPath): void {
     const { node } = settingPath
-    const ifEmpty = this.empties.of(list, settingPath)
+    const ifEmpty = this.emptyChecker.getPolicy(list, settingPath)
     if (node === undefined || ifEmpty === 'harmless') return
-    const hadMembers = node.kind === 'list' && node.items.length > 0
-    if (ifEmpty === 'refused' || hadMembers) this.empties.refuse(list, settingPath)
+    const hadItems = node.kind === 'list' && node.items.length > 0
+    if (ifEmpty === 'refused' || hadItems) this.emptyChecker.reportEmpty(list, settingPath)
   }
 
   /** Returns the list's raw items from the file, or undefined if the file does not set it. */
-  private fileTexts(list: List<unknown>, settingPath: SettingPath): Written[] | undefined {
+  private readListItems(list: List<unknown>, settingPath: SettingPath): RawValue[] | undefined {
     const { isPairs } = list
-    const of = memberOf(list)
+    const of = getItemField(list)
     const { node } = settingPath
     const { allowed, secret = false } = of
     if (node === undefined || node.kind === 'null') return undefined
-    if (isPairs) return this.pairTexts(list, settingPath, node)
+    if (isPairs) return this.readPairs(list, settingPath, node)
     if (node.kind === 'text') {
-      const [written] = this.expanded(of, settingPath, node)
-      return written === undefined ? undefined : splitList(list, written)
+      const [raw] = this.expandValue(of, settingPath, node)
+      return raw === undefined ? undefined : splitList(list, raw)
     }
     if (node.kind === 'map') {
-      reportShape(this.diagnostics, settingPath, { shape: 'a list', allowed: LIST_SYNTAX, secret })
+      reportWrongShape(this.diagnostics, settingPath, {
+        shape: 'a list',
+        allowed: LIST_SYNTAX,
+        secret,
+      })
       return undefined
     }
     return node.items.flatMap((item) => {
-      const here = { ...settingPath, node: item }
-      if (this.empties.refusesNode(of, here) || item.kind === 'null') return []
-      if (item.kind === 'text') return this.expanded(of, here, item)
-      reportShape(this.diagnostics, here, { shape: 'a list of single values', allowed, secret })
+      const childPath = { ...settingPath, node: item }
+      if (this.emptyChecker.rejectEmptyNode(of, childPath) || item.kind === 'null') return []
+      if (item.kind === 'text') return this.expandValue(of, childPath, item)
+      reportWrongShape(this.diagnostics, childPath, {
+        shape: 'a list of single values',
+        allowed,
+        secret,
+      })
       return []
     })
   }
 
   /** Returns a `name: value` string for each entry of a map or item of a list. */
-  private pairTexts(list: List<unknown>, settingPath: SettingPath, node: YamlNode): Written[] {
+  private readPairs(list: List<unknown>, settingPath: SettingPath, node: YamlNode): RawValue[] {
     const { hasLists } = list
-    const of = memberOf(list)
+    const of = getItemField(list)
     if (node.kind === 'null') return []
-    if (node.kind === 'text') return this.expanded(of, { ...settingPath, node }, node)
+    if (node.kind === 'text') return this.expandValue(of, { ...settingPath, node }, node)
     if (node.kind === 'list') {
       return node.items.flatMap((item) =>
-        this.empties.refusesNode(of, { ...settingPath, node: item })
+        this.emptyChecker.rejectEmptyNode(of, { ...settingPath, node: item })
           ? []
-          : this.pairTexts(list, settingPath, item),
+          : this.readPairs(list, settingPath, item),
       )
     }
     return node.entries.flatMap(({ name, value }) => {
-      const here = { ...settingPath, node: value }
+      const childPath = { ...settingPath, node: value }
       if (hasLists) {
         const values =
           value.kind === 'text'
-            ? this.expanded(of, here, value)
-            : this.fileTexts({ ...list, isPairs: false }, here)
+            ? this.expandValue(of, childPath, value)
+            : this.readListItems({ ...list, isPairs: false }, childPath)
         // Report a name with no values left, rather than silently dropping it.
-        const kept = (values ?? []).filter(({ text }) => text.trim() !== '')
-        if (kept.length === 0) {
+        const nonEmpty = (values ?? []).filter(({ text }) => text.trim() !== '')
+        if (nonEmpty.length === 0) {
           this.diagnostics.report(
             settingPath.path,
             `${name} has no value`,
-            originOfKey(settingPath),
+            getKeyOrigin(settingPath),
           )
         }
-        return kept.map((each) => paired(name, each))
+        return nonEmpty.map((each) => toPair(name, each))
       }
       if (value.kind === 'text') {
-        const [written] = this.expanded(of, here, value)
-        return written === undefined ? [] : paired(name, written)
+        const [raw] = this.expandValue(of, childPath, value)
+        return raw === undefined ? [] : toPair(name, raw)
       }
       const { allowed, secret = false } = of
-      reportShape(this.diagnostics, here, { shape: 'a single value', allowed, secret })
+      reportWrongShape(this.diagnostics, childPath, { shape: 'a single value', allowed, secret })
       return []
     })
   }
 
   /** Expands the variables in a value. Returns an empty array if it expands to nothing. */
-  private expanded(field: Field<unknown>, settingPath: SettingPath, node: YamlText): Written[] {
+  private expandValue(field: Field<unknown>, settingPath: SettingPath, node: YamlText): RawValue[] {
     // URLs in source lines are always masked, but a field may mask more than that.
     const isSecret =
       field.secret === true || (field.mask ?? maskUrls)(node.text) !== maskUrls(node.text)
     const origin = { range: node, hide: isSecret ? 'value' : 'nothing' } as const
-    const refuse = (sentence: string, allowed?: string): Written[] => {
+    const reject = (message: string, allowed?: string): RawValue[] => {
       const { path } = settingPath
-      this.diagnostics.report(path, `${nameOf(settingPath)} ${sentence}`, origin, { allowed })
+      this.diagnostics.report(path, `${getDisplayName(settingPath)} ${message}`, origin, {
+        allowed,
+      })
       return []
     }
-    const pasted = field.secret === true || node.isPlain !== true ? undefined : pastedIn(node.text)
-    if (pasted !== undefined) return refuse(pasted)
-    if (this.env === undefined) return [{ text: node.text, origin, literal: LITERAL_FILE }]
+    const pasteError =
+      field.secret === true || node.isPlain !== true ? undefined : findPasteArtifact(node.text)
+    if (pasteError !== undefined) return reject(pasteError)
+    if (this.env === undefined)
+      return [{ text: node.text, origin, unexpandedHint: UNEXPANDED_FILE_HINT }]
     const expansion = expandEnv(node.text, this.env)
-    if ('refused' in expansion) return refuse(expansion.refused, VARIABLE_SYNTAX)
+    if ('refused' in expansion) return reject(expansion.refused, VARIABLE_SYNTAX)
     const { text, missing } = expansion
     const isEmpty = text.trim() === ''
-    const ifEmpty = this.empties.of(field, settingPath)
-    const needsAny = field.file === true || ifEmpty !== 'harmless'
+    const ifEmpty = this.emptyChecker.getPolicy(field, settingPath)
+    const mustNotBeEmpty = field.file === true || ifEmpty !== 'harmless'
     if (
       missing !== undefined &&
       field.options.mayBeWiped !== true &&
-      (needsEachVariable(field, text) || (needsAny && /^[\s,]*$/.test(text)))
+      (requiresAllVariables(field, text) || (mustNotBeEmpty && /^[\s,]*$/.test(text)))
     ) {
-      const [state, remedy] = isEmpty ? EMPTY : INCOMPLETE
+      const [state, hint] = isEmpty ? EMPTY : INCOMPLETE
       const isOptional = !isEmpty || ifEmpty !== 'refused'
-      return refuse(
+      return reject(
         `is ${state}, because the variable ${missing} is empty or not set`,
-        `a value in ${missing}${isOptional ? `; or \${${missing}:} ${remedy}` : ''}`,
+        `a value in ${missing}${isOptional ? `; or \${${missing}:} ${hint}` : ''}`,
       )
     }
     return text !== '' || node.text === '' ? [{ text, origin }] : []
@@ -219,26 +240,28 @@ export class ValueReader {
   private parse(
     field: Field<unknown>,
     settingPath: SettingPath,
-    { text, origin, literal }: Written,
+    { text, origin, unexpandedHint }: RawValue,
   ): unknown {
-    const variable = literal === undefined ? undefined : secretVariable(field, text)
+    const variable = unexpandedHint === undefined ? undefined : findUnexpandedSecret(field, text)
     if (variable !== undefined) {
-      const sentence = `${nameOf(settingPath)} has ${variable}, which was not replaced`
-      this.diagnostics.report(settingPath.path, sentence, origin, { allowed: literal })
+      const message = `${getDisplayName(settingPath)} has ${variable}, which was not replaced`
+      this.diagnostics.report(settingPath.path, message, origin, { allowed: unexpandedHint })
       return field.initial
     }
-    const isLost = field.options.ifEmpty === 'refused' && text === '' && !settingPath.isPrinted
-    const parsed = isLost
-      ? { refused: `${nameOf(settingPath)} has an empty member` }
-      : field.parse(text, nameOf(settingPath))
-    const refused = 'refused' in parsed ? parsed.refused : this.fileMistake(field, parsed.value)
+    const isEmptyValue =
+      field.options.ifEmpty === 'refused' && text === '' && !settingPath.isPrinted
+    const parsed = isEmptyValue
+      ? { refused: `${getDisplayName(settingPath)} has an empty member` }
+      : field.parse(text, getDisplayName(settingPath))
+    const refused = 'refused' in parsed ? parsed.refused : this.validateFile(field, parsed.value)
     if (refused === undefined && 'value' in parsed) {
-      const advice = field.advise?.(text)
-      const name = nameOf(settingPath)
-      if (advice !== undefined) this.diagnostics.warn(settingPath.path, `${name} ${advice}`, origin)
+      const warning = field.advise?.(text)
+      const name = getDisplayName(settingPath)
+      if (warning !== undefined)
+        this.diagnostics.warn(settingPath.path, `${name} ${warning}`, origin)
       return parsed.value
     }
-    const found = field.secret === true ? undefined : quoted((field.mask ?? maskUrls)(text))
+    const found = field.secret === true ? undefined : quoteTruncated((field.mask ?? maskUrls)(text))
     const { allowed, choices = [] } = field
     const suggestion = nearest(text, choices)
     const details = { found, allowed, suggestion }
@@ -246,7 +269,7 @@ export class ValueReader {
     return field.initial
   }
 
-  private fileMistake({ options }: Field<unknown>, value: unknown): string | undefined {
+  private validateFile({ options }: Field<unknown>, value: unknown): string | undefined {
     return this.readsFiles ? options.checkFile?.(value) : undefined
   }
 }
@@ -265,7 +288,7 @@ const VARIABLE_SYNTAX =
  * to anyone who can read the file, `${VAR}*` would match everything, `/api/${VAR}` would cover more
  * paths, and `${VAR}:8002` would bind all interfaces.
  */
-function needsEachVariable({ secret, type, options }: Field<unknown>, rest: string): boolean {
+function requiresAllVariables({ secret, type, options }: Field<unknown>, rest: string): boolean {
   if (secret === true || rest.includes('*') || options.ifEmpty === 'refused') return true
   return options.ifEmpty === 'deliberate' && type === 'address'
 }
@@ -274,42 +297,44 @@ function needsEachVariable({ secret, type, options }: Field<unknown>, rest: stri
  * Returns the list's item field with the list's `ifEmpty` policy applied, so that items cannot be
  * dropped by accident.
  */
-function memberOf({ of, options }: List<unknown>): Field<unknown> {
+function getItemField({ of, options }: List<unknown>): Field<unknown> {
   const { ifEmpty = 'harmless' } = options
   if (ifEmpty === 'harmless' || of.options.ifEmpty === 'refused') return of
   return { ...of, options: { ...of.options, ifEmpty } }
 }
 
 /** The `allowed` hints for a secret with an unexpanded variable, in a file and in a flag. */
-const LITERAL_FILE = 'the secret itself; or ${VARIABLE} and the flag --config.expand-env'
-const LITERAL_FLAG = 'the secret itself; let the shell replace variables of flags'
+const UNEXPANDED_FILE_HINT = 'the secret itself; or ${VARIABLE} and the flag --config.expand-env'
+const UNEXPANDED_FLAG_HINT = 'the secret itself; let the shell replace variables of flags'
 
 /** Finds an unexpanded variable in a secret, or in the password of a URL. */
-function secretVariable(field: Field<unknown>, text: string): string | undefined {
-  if (field.secret === true) return unexpanded(text)
+function findUnexpandedSecret(field: Field<unknown>, text: string): string | undefined {
+  if (field.secret === true) return findUnexpandedVariable(text)
   const [, password = ''] = /\/\/[^\s/@:]*:([^\s/@]*\$\{[^@]*)@/.exec(text) ?? []
-  return field.type === 'url' ? unexpanded(password) : undefined
+  return field.type === 'url' ? findUnexpandedVariable(password) : undefined
 }
 
 /**
  * Splits a comma-separated list. Empty items are dropped, unless the policy forbids them, in which
  * case `parse` rejects them.
  */
-function splitList({ of }: List<unknown>, written: Written): Written[] {
-  const parts = written.text.split(',').map((part) => part.trim())
+function splitList({ of }: List<unknown>, raw: RawValue): RawValue[] {
+  const parts = raw.text.split(',').map((part) => part.trim())
   const keepsEmpty = of.options.ifEmpty === 'refused' && parts.some((part) => part !== '')
-  const { origin, literal } = written
+  const { origin, unexpandedHint } = raw
   return parts
     .filter((text) => keepsEmpty || text !== '')
-    .map((text) => ({ text, origin, literal }))
+    .map((text) => ({ text, origin, unexpandedHint }))
 }
 
-const FOUND_MAX = 60
+const QUOTED_LENGTH_MAX = 60
 
-function quoted(shown: string): string {
-  return JSON.stringify(shown.length > FOUND_MAX ? `${shown.slice(0, FOUND_MAX)}…` : shown)
+function quoteTruncated(text: string): string {
+  return JSON.stringify(
+    text.length > QUOTED_LENGTH_MAX ? `${text.slice(0, QUOTED_LENGTH_MAX)}…` : text,
+  )
 }
 
-function paired(name: string, value: Written): Written {
+function toPair(name: string, value: RawValue): RawValue {
   return { ...value, text: `${name}: ${value.text}` }
 }

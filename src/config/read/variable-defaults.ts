@@ -3,7 +3,7 @@ import type { Field } from '../schema/field.ts'
 import type { Child } from '../schema/section.ts'
 import type { Environment } from './expand-env.ts'
 import type { SectionOrigins } from './file-contents.ts'
-import { nameOf, type SettingPath } from './setting-path.ts'
+import { getDisplayName, type SettingPath } from './setting-path.ts'
 
 /**
  * Fills in settings from their environment variables (`variable`) if no flag or file sets them. A
@@ -14,7 +14,7 @@ export class VariableDefaults {
   private readonly env: Environment
   private readonly diagnostics: Diagnostics
   /** URL variables that a flag or file has overridden with a different origin. */
-  private readonly overruled = new Set<string>()
+  private readonly overriddenUrls = new Set<string>()
 
   constructor(env: Environment, diagnostics: Diagnostics) {
     this.env = env
@@ -22,7 +22,7 @@ export class VariableDefaults {
   }
 
   /** Fills in one section's values. Must run after values from `_file` settings are resolved. */
-  settle(
+  apply(
     children: readonly Child[],
     values: Record<string, unknown>,
     origins: SectionOrigins,
@@ -34,17 +34,20 @@ export class VariableDefaults {
       const text = this.env[variable]
       const isHarmless = (setting.options.ifEmpty ?? 'harmless') === 'harmless'
       if (text === undefined || (text === '' && isHarmless)) continue
-      const settingPath = origins.settingPathOf(child)
-      const isWritten = origins.flagOf(child) !== undefined || settingPath.node?.kind === 'text'
-      if (!isWritten && values[key] === setting.initial) {
+      const settingPath = origins.getSettingPath(child)
+      const isExplicit = origins.getFlag(child) !== undefined || settingPath.node?.kind === 'text'
+      if (!isExplicit && values[key] === setting.initial) {
         if (isHarmless || text.trim() !== '') {
           values[key] = this.read(setting, settingPath, { variable, text })
         } else {
-          const sentence = `${variable} is empty; give a value, or unset it`
-          this.diagnostics.report(settingPath.path, sentence, { flag: variable })
+          const message = `${variable} is empty; give a value, or unset it`
+          this.diagnostics.report(settingPath.path, message, { flag: variable })
         }
-      } else if (setting.type === 'url' && originOf(values[key] as string) !== originOf(text)) {
-        this.overruled.add(variable)
+      } else if (
+        setting.type === 'url' &&
+        getUrlOrigin(values[key] as string) !== getUrlOrigin(text)
+      ) {
+        this.overriddenUrls.add(variable)
       }
     }
   }
@@ -56,14 +59,17 @@ export class VariableDefaults {
   ): unknown {
     const { sentTo } = field.options
     const origin = { flag: variable }
-    if (sentTo !== undefined && this.overruled.has(sentTo)) {
-      const sentence =
+    if (sentTo !== undefined && this.overriddenUrls.has(sentTo)) {
+      const message =
         `${variable} is not sent: it is for ${sentTo}, and a flag or the file names another ` +
         `port; unset ${sentTo} to send it there`
-      this.diagnostics.warn(settingPath.path, sentence, origin)
+      this.diagnostics.warn(settingPath.path, message, origin)
       return field.initial
     }
-    const parsed = field.parse(field.type === 'url' ? asHttp(text) : text, nameOf(settingPath))
+    const parsed = field.parse(
+      field.type === 'url' ? toHttpUrl(text) : text,
+      getDisplayName(settingPath),
+    )
     if ('value' in parsed) return parsed.value
     this.diagnostics.report(settingPath.path, parsed.refused, origin, { allowed: field.allowed })
     return field.initial
@@ -73,11 +79,11 @@ export class VariableDefaults {
 /**
  * Converts ws and wss URLs to http and https. The SDK reads the same variables and accepts both.
  */
-function asHttp(url: string): string {
+function toHttpUrl(url: string): string {
   return url.replace(/^ws(?=s?:)/i, 'http')
 }
 
 /** Returns the URL's scheme, host and port. */
-function originOf(url: string): string {
-  return URL.canParse(url) ? new URL(asHttp(url)).origin : url
+function getUrlOrigin(url: string): string {
+  return URL.canParse(url) ? new URL(toHttpUrl(url)).origin : url
 }

@@ -55,21 +55,25 @@ export interface YamlDiagnostic {
   readonly text: string
   readonly range?: Range
   /** Whether the message quotes part of the file, which may be a secret. */
-  readonly isQuoting?: boolean
+  readonly quotesSource?: boolean
   /** Whether the message is about a value, and so is prefixed with the setting's key. */
-  readonly isOfValue?: boolean
+  readonly isAboutValue?: boolean
 }
 
 /** Converts a JSON value to a tree. Its nodes have empty ranges. */
-export function treeOf(value: unknown): YamlNode {
+export function jsonToTree(value: unknown): YamlNode {
   const key = { start: 0, end: 0 }
   if (value === null || value === undefined) return { kind: 'null', start: 0, end: 0 }
-  if (Array.isArray(value)) return { kind: 'list', items: value.map(treeOf), start: 0, end: 0 }
+  if (Array.isArray(value)) return { kind: 'list', items: value.map(jsonToTree), start: 0, end: 0 }
   if (typeof value !== 'object') {
     const text = typeof value === 'string' ? value : JSON.stringify(value)
     return { kind: 'text', text, start: 0, end: 0 }
   }
-  const entries = Object.entries(value).map(([name, item]) => ({ name, key, value: treeOf(item) }))
+  const entries = Object.entries(value).map(([name, item]) => ({
+    name,
+    key,
+    value: jsonToTree(item),
+  }))
   return { kind: 'map', entries, start: 0, end: 0 }
 }
 
@@ -105,15 +109,15 @@ export class YamlTree {
   }
 
   private build(node: Node | null): YamlNode {
-    const range = rangeOf(node)
+    const range = getRange(node)
     if (node === null) return { kind: 'null', blank: 'nothing', ...range }
-    if (isAlias(node)) return this.target(node, range)
+    if (isAlias(node)) return this.resolveAlias(node, range)
     this.checkTag(node, range)
     const anchored: Anchored = { count: 0 }
     if (node.anchor !== undefined) this.anchors.set(node.anchor, anchored)
-    const before = this.count++
+    const countBefore = this.count++
     anchored.built = this.content(node, range)
-    anchored.count = this.count - before
+    anchored.count = this.count - countBefore
     return anchored.built
   }
 
@@ -125,11 +129,11 @@ export class YamlTree {
   }
 
   private entries(pairs: readonly Pair[]): YamlEntry[] {
-    const own: YamlEntry[] = []
+    const explicitEntries: YamlEntry[] = []
     const merged: YamlEntry[] = []
     const names = new Set<string>()
     for (const pair of pairs) {
-      const key = rangeOf(pair.key as Node | null)
+      const key = getRange(pair.key as Node | null)
       if (isScalar(pair.key) && pair.key.anchor !== undefined) this.build(pair.key)
       const value = this.build(pair.value as Node | null)
       const name = isScalar(pair.key) ? (pair.key.source ?? '') : ''
@@ -139,26 +143,27 @@ export class YamlTree {
         this.problems.push({ text: `key "${name}" is written twice`, range: key })
       } else {
         names.add(name)
-        own.push({ name, key, value })
+        explicitEntries.push({ name, key, value })
       }
     }
-    return [...own, ...merged.filter(({ name }) => !names.has(name) && names.add(name))]
+    return [...explicitEntries, ...merged.filter(({ name }) => !names.has(name) && names.add(name))]
   }
 
   /** Returns the entries merged in by `<<: *defaults`. The section's own keys take precedence. */
   private mergedEntries(value: YamlNode, key: Range): readonly YamlEntry[] {
     if (value.kind === 'map') return value.entries
     if (value.kind === 'list') return value.items.flatMap((item) => this.mergedEntries(item, key))
-    this.giveUp('<< must name a section, as in <<: *name', key)
+    this.markIncomplete('<< must name a section, as in <<: *name', key)
     return []
   }
 
-  private target({ source: name }: Alias, range: Range): YamlNode {
+  private resolveAlias({ source: name }: Alias, range: Range): YamlNode {
     const anchored = this.anchors.get(name)
     if (anchored?.built === undefined) {
       this.complete = false
-      const text = anchored === undefined ? withoutAnchor(name) : `alias *${name} contains itself`
-      this.problems.push({ text, range, isQuoting: true, isOfValue: name.startsWith('.') })
+      const text =
+        anchored === undefined ? describeMissingAnchor(name) : `alias *${name} contains itself`
+      this.problems.push({ text, range, quotesSource: true, isAboutValue: name.startsWith('.') })
     } else if (this.withinLimit(anchored.count)) return anchored.built
     return { kind: 'null', ...range }
   }
@@ -166,8 +171,8 @@ export class YamlTree {
   private checkTag(node: Node, range: Range): void {
     const tag = 'tag' in node && typeof node.tag === 'string' ? node.tag : undefined
     if (tag === undefined || TAGS.has(tag.replace('tag:yaml.org,2002:', ''))) return
-    const written = tag.replace('tag:yaml.org,2002:', '!!')
-    this.problems.push({ text: `tag ${written} has no meaning here`, range, isQuoting: true })
+    const displayTag = tag.replace('tag:yaml.org,2002:', '!!')
+    this.problems.push({ text: `tag ${displayTag} has no meaning here`, range, quotesSource: true })
   }
 
   private withinLimit(count: number): boolean {
@@ -175,17 +180,17 @@ export class YamlTree {
     this.count += count
     this.aliasedCount += count
     if (this.aliasedCount < ALIASED_MAX) return true
-    this.giveUp(`the file's aliases expand to more than ${ALIASED_MAX} values`)
+    this.markIncomplete(`the file's aliases expand to more than ${ALIASED_MAX} values`)
     return false
   }
 
-  private giveUp(text: string, range?: Range): void {
+  private markIncomplete(text: string, range?: Range): void {
     this.complete = false
     this.problems.push(range === undefined ? { text } : { text, range })
   }
 }
 
-function withoutAnchor(name: string): string {
+function describeMissingAnchor(name: string): string {
   return name.startsWith('.')
     ? `YAML reads * as an alias; write the wildcard in quotes: "*${name}"`
     : `alias *${name} has no anchor &${name} before it`
@@ -194,20 +199,20 @@ function withoutAnchor(name: string): string {
 /** Plain scalars keep their source text, so `0123` and `1_000` are not parsed as numbers here. */
 function scalar(node: Scalar, range: Range): YamlNode {
   const { value, source = '', type } = node
-  const blank = source === '' ? blankOf(node) : undefined
+  const blank = source === '' ? getBlankReason(node) : undefined
   if (value === null) return { kind: 'null', blank, ...range }
   const text = typeof value === 'string' ? value : source
   return { kind: 'text', text, isPlain: type === 'PLAIN', blank, ...range }
 }
 
-function blankOf({ type, anchor, comment }: Scalar): Blank | undefined {
+function getBlankReason({ type, anchor, comment }: Scalar): Blank | undefined {
   if (type === 'QUOTE_DOUBLE' || type === 'QUOTE_SINGLE') return undefined
   if (type === 'BLOCK_LITERAL' || type === 'BLOCK_FOLDED') return 'nothing'
   if (anchor !== undefined) return '&'
   return /^\S/.test(comment ?? '') ? '#' : 'nothing'
 }
 
-function rangeOf(node: Node | null): Range {
+function getRange(node: Node | null): Range {
   const [start, end] = node?.range ?? [0, 0]
   return { start, end }
 }

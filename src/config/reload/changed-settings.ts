@@ -1,18 +1,18 @@
-import { isReloaded, soonerReload, type Reload } from '../schema/reload.ts'
+import { isReloadable, combineReloadModes, type ReloadMode } from '../schema/reload.ts'
 import { SecretText } from '../schema/secret-text.ts'
-import { childrenOf, type ConfigOf, type Section } from '../schema/section.ts'
-import { settledValues, type SettledValue } from '../schema/settled-values.ts'
+import { getChildren, type ConfigOf, type Section } from '../schema/section.ts'
+import { walkSettingValues, type SettingValue } from '../schema/setting-values.ts'
 
 /** Returns the settings that differ between two configurations of `root`, with their new values. */
-export function changedSettings(root: Section, before: unknown, after: unknown): SettledValue[] {
-  const old = [...settledValues(root, before)]
-  const present = [...settledValues(root, after)]
-  return present.filter((settled, index) => {
+export function changedSettings(root: Section, before: unknown, after: unknown): SettingValue[] {
+  const old = [...walkSettingValues(root, before)]
+  const current = [...walkSettingValues(root, after)]
+  return current.filter((entry, index) => {
     // Ignore content changes in files that the program watches itself. `orFile` puts the path right
     // after the value, and a changed path is reported separately.
-    const isInFile = old[index + 1]?.value !== '' && present[index + 1]?.value !== ''
-    if (settled.setting.options.followsFile === true && isInFile) return false
-    return !isSame(settled, old[index]?.value, settled.value)
+    const isInFile = old[index + 1]?.value !== '' && current[index + 1]?.value !== ''
+    if (entry.setting.options.followsFile === true && isInFile) return false
+    return !isSame(entry, old[index]?.value, entry.value)
   })
 }
 
@@ -20,30 +20,30 @@ export function changedSettings(root: Section, before: unknown, after: unknown):
  * Returns the effective configuration after a reload: `start`, with reloadable settings taken from
  * `last`.
  */
-export function settingsInForce<Root extends Section>(
+export function effectiveSettings<Root extends Section>(
   root: Root,
   start: ConfigOf<Root>,
   last: ConfigOf<Root>,
   hasWorkers: boolean,
 ): ConfigOf<Root> {
-  const isApplied = (reload: Reload): boolean => isReloaded(reload, hasWorkers)
-  return merged(root, [start, last], isApplied) as ConfigOf<Root>
+  const isApplied = (reload: ReloadMode): boolean => isReloadable(reload, hasWorkers)
+  return mergeConfigs(root, [start, last], isApplied) as ConfigOf<Root>
 }
 
 /**
  * Returns the first configuration, with the settings selected by `isApplied` taken from the second.
  */
-function merged(
+function mergeConfigs(
   root: Section,
   [first, second]: readonly [unknown, unknown],
-  isApplied: (reload: Reload) => boolean,
-  above: Reload = false,
+  isApplied: (reload: ReloadMode) => boolean,
+  inheritedReload: ReloadMode = false,
 ): unknown {
   const [before, after] = [first as Values, second as Values]
-  const entries = childrenOf(root).map(({ key, setting }) => {
-    const reload = soonerReload(above, setting.options.reload)
+  const entries = getChildren(root).map(({ key, setting }) => {
+    const reload = combineReloadModes(inheritedReload, setting.options.reload)
     if (setting.node === 'section') {
-      return [key, merged(setting, [before[key], after[key]], isApplied, reload)]
+      return [key, mergeConfigs(setting, [before[key], after[key]], isApplied, reload)]
     }
     return [key, isApplied(reload) ? after[key] : before[key]]
   })
@@ -52,13 +52,14 @@ function merged(
 
 type Values = Readonly<Record<string, unknown>>
 
-function isSame({ setting }: SettledValue, before: unknown, after: unknown): boolean {
-  if (setting.node === 'field') return comparable(before, setting) === comparable(after, setting)
-  const [old, present] = [before as readonly unknown[], after as readonly unknown[]]
-  if (old.length !== present.length) return false
-  return present.every((value, index) => {
+function isSame({ setting }: SettingValue, before: unknown, after: unknown): boolean {
+  if (setting.node === 'field')
+    return toComparable(before, setting) === toComparable(after, setting)
+  const [old, current] = [before as readonly unknown[], after as readonly unknown[]]
+  if (old.length !== current.length) return false
+  return current.every((value, index) => {
     if (setting.node === 'items') return changedSettings(setting.of, old[index], value).length === 0
-    return comparable(old[index], setting.of) === comparable(value, setting.of)
+    return toComparable(old[index], setting.of) === toComparable(value, setting.of)
   })
 }
 
@@ -66,7 +67,7 @@ function isSame({ setting }: SettledValue, before: unknown, after: unknown): boo
  * Returns a value suitable for comparison. Secrets and URLs use their raw content, because
  * formatting masks them.
  */
-function comparable(value: unknown, field: { format(value: unknown): unknown }): unknown {
+function toComparable(value: unknown, field: { format(value: unknown): unknown }): unknown {
   if (typeof value === 'string') return value
   return value instanceof SecretText ? value.reveal() : field.format(value)
 }

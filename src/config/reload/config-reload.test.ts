@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { RecordingLogger } from '../../../test/support/recording-logger.ts'
-import { settingsInForce } from './changed-settings.ts'
+import { effectiveSettings } from './changed-settings.ts'
 import { ConfigReload, type ReloadOutcome } from './config-reload.ts'
 import { orFile } from '../schema/file-fields.ts'
 import { loadCommand } from '../read/load-config.ts'
@@ -33,7 +33,7 @@ function running(yaml: string, take: (config: Config) => void = () => {}, hasWor
   write('token', 'one\n')
   write('piko.yaml', yaml.replaceAll('FOLDER', folder))
   const argv = ['--config.path', join(folder, 'piko.yaml')]
-  const load = () => loadCommand({ root, own: section({}), argv, env: {} })
+  const load = () => loadCommand({ root, flags: section({}), argv, env: {} })
   const logger = new RecordingLogger()
   const taken: Config[] = []
   const outcomes: ReloadOutcome[] = []
@@ -136,11 +136,11 @@ test('effectiveSettings: settings that need a restart keep their startup values'
     load('proxy: { port: 1, timeout: 1s, head_max: 1 }\n'),
     load('proxy: { port: 2, timeout: 2s, head_max: 2 }\nlog: { level: warn }\n'),
   ]
-  expect(settingsInForce(root, start, last, false)).toMatchObject({
+  expect(effectiveSettings(root, start, last, false)).toMatchObject({
     proxy: { port: 1, timeoutMs: 2_000, headMax: 1 },
     log: { level: 'warn' },
   })
-  expect(settingsInForce(root, start, last, true).proxy).toMatchObject({ port: 1, headMax: 2 })
+  expect(effectiveSettings(root, start, last, true).proxy).toMatchObject({ port: 1, headMax: 2 })
 })
 
 test('an invalid file changes nothing, and every problem is logged', async () => {

@@ -2,9 +2,9 @@ import { describeError } from '../../std/errors.ts'
 import { SerialQueue } from '../../std/serial-queue.ts'
 import { FileWatch } from './file-watch.ts'
 import { ConfigError, type ConfigDiagnostic } from '../diagnostics/diagnostic.ts'
-import { isReloaded } from '../schema/reload.ts'
+import { isReloadable } from '../schema/reload.ts'
 import type { ConfigOf, Section } from '../schema/section.ts'
-import type { SettledValue, ValueSources } from '../schema/settled-values.ts'
+import type { SettingValue, ValueSources } from '../schema/setting-values.ts'
 import { changedSettings } from './changed-settings.ts'
 
 /** A program that can apply changes to settings marked `reload` without restarting. */
@@ -95,65 +95,71 @@ export class ConfigReload<Root extends Section> {
 
   /** Reloads the configuration. `cause` is added to the log fields. Never rejects. */
   async reload(cause: Readonly<Record<string, unknown>>): Promise<void> {
-    return this.attempts.run(async () => this.attempt(cause))
+    return this.attempts.run(async () => this.tryReload(cause))
   }
 
   close(): void {
     this.watch.close()
   }
 
-  private async attempt(cause: Readonly<Record<string, unknown>>): Promise<void> {
+  private async tryReload(cause: Readonly<Record<string, unknown>>): Promise<void> {
     try {
       const { config, files, valueSources } = this.source.load()
       this.watch.watch(files)
-      const applied = changedSettings(this.source.root, this.current, config)
-      const fixed = changedSettings(this.source.root, this.initial, config)
+      const changedSinceLast = changedSettings(this.source.root, this.current, config)
+      const changedSinceStart = changedSettings(this.source.root, this.initial, config)
       await this.target.reload(config, valueSources)
       this.current = config
       this.isLastSuccessful = true
       this.lastSuccessMs = Date.now()
-      const settings = namesOf(applied.filter(({ reload }) => reload === true))
-      const later = namesOf(applied.filter(({ reload }) => this.hasWorkers && reload === 'workers'))
-      const byWorkers = later.length > 0 && { 'by-new-workers': later }
-      this.logger.info('configuration reloaded', { ...cause, settings, ...byWorkers })
-      this.report({ settings: [...settings, ...later] })
-      this.warnOf(namesOf(fixed.filter(({ reload }) => !isReloaded(reload, this.hasWorkers))))
+      const settings = toSettingNames(changedSinceLast.filter(({ reload }) => reload === true))
+      const workerSettings = toSettingNames(
+        changedSinceLast.filter(({ reload }) => this.hasWorkers && reload === 'workers'),
+      )
+      const workerFields = workerSettings.length > 0 && { 'by-new-workers': workerSettings }
+      this.logger.info('configuration reloaded', { ...cause, settings, ...workerFields })
+      this.report({ settings: [...settings, ...workerSettings] })
+      this.warnRestartNeeded(
+        toSettingNames(
+          changedSinceStart.filter(({ reload }) => !isReloadable(reload, this.hasWorkers)),
+        ),
+      )
     } catch (error) {
-      this.refused(error, cause)
+      this.handleFailure(error, cause)
     }
   }
 
-  private warnOf(settings: readonly string[]): void {
+  private warnRestartNeeded(settings: readonly string[]): void {
     if (settings.length === 0) return
     this.logger.warn('these settings need a restart; the old values stay in force', { settings })
   }
 
-  private refused(error: unknown, cause: Readonly<Record<string, unknown>>): void {
+  private handleFailure(error: unknown, cause: Readonly<Record<string, unknown>>): void {
     this.isLastSuccessful = false
-    const isConfig = error instanceof ConfigError
-    for (const problem of isConfig ? error.problems : []) {
-      this.logger.error('configuration problem', described(problem))
+    const isConfigError = error instanceof ConfigError
+    for (const problem of isConfigError ? error.problems : []) {
+      this.logger.error('configuration problem', toLogFields(problem))
     }
-    const reason = isConfig ? 'the configuration is invalid' : describeError(error)
+    const reason = isConfigError ? 'the configuration is invalid' : describeError(error)
     this.logger.error('configuration not reloaded; the old one stays in force', {
       ...cause,
       reason,
     })
     this.report({ reason })
-    if (isConfig) this.target.refused?.(error.problems)
+    if (isConfigError) this.target.refused?.(error.problems)
   }
 }
 
-function namesOf(changed: readonly SettledValue[]): string[] {
+function toSettingNames(changed: readonly SettingValue[]): string[] {
   return changed.map(({ path }) => path.join('.'))
 }
 
 /** Converts a diagnostic to log fields. */
-function described(problem: ConfigDiagnostic): Record<string, unknown> {
+function toLogFields(problem: ConfigDiagnostic): Record<string, unknown> {
   const { file, line, column, flag, text, allowed, suggestion } = problem
-  const place = line === undefined ? file : `${file}:${line}:${column}`
+  const location = line === undefined ? file : `${file}:${line}:${column}`
   return {
-    ...(flag === undefined ? { at: place } : { flag }),
+    ...(flag === undefined ? { at: location } : { flag }),
     problem: text,
     ...(allowed !== undefined && { allowed }),
     ...(suggestion !== undefined && { 'did-you-mean': suggestion }),

@@ -7,7 +7,7 @@ const POLL_MS = 5_000
  * Debounce delay. Editors and volumes update a file in several steps, and one check at the end is
  * enough.
  */
-const SETTLE_MS = 100
+const DEBOUNCE_MS = 100
 
 /**
  * Reports when any of a set of files is changed, created or removed. A file may be written in
@@ -18,10 +18,10 @@ const SETTLE_MS = 100
 export class FileWatch {
   private readonly changed: (paths: readonly string[]) => void
   /** Each file's fingerprint at the last check. */
-  private readonly seen = new Map<string, string>()
-  private readonly folders = new Map<string, FSWatcher>()
-  private poll: NodeJS.Timeout | undefined
-  private settling: NodeJS.Timeout | undefined
+  private readonly fingerprints = new Map<string, string>()
+  private readonly directoryWatchers = new Map<string, FSWatcher>()
+  private pollTimer: NodeJS.Timeout | undefined
+  private debounceTimer: NodeJS.Timeout | undefined
 
   /**
    * `changed` receives the paths of all files that changed together. Watching does not keep the
@@ -33,59 +33,63 @@ export class FileWatch {
 
   /** Replaces the set of watched files. */
   watch(paths: readonly string[]): void {
-    const wanted = new Set(paths.map((path) => resolve(path)))
-    for (const path of this.seen.keys()) if (!wanted.has(path)) this.seen.delete(path)
-    for (const path of wanted) if (!this.seen.has(path)) this.seen.set(path, stateOf(path))
-    this.watchFolders()
-    clearInterval(this.poll)
-    if (wanted.size > 0) this.poll = setInterval(() => this.look(), POLL_MS).unref()
+    const absolutePaths = new Set(paths.map((path) => resolve(path)))
+    for (const path of this.fingerprints.keys())
+      if (!absolutePaths.has(path)) this.fingerprints.delete(path)
+    for (const path of absolutePaths)
+      if (!this.fingerprints.has(path)) this.fingerprints.set(path, getFingerprint(path))
+    this.watchDirectories()
+    clearInterval(this.pollTimer)
+    if (absolutePaths.size > 0)
+      this.pollTimer = setInterval(() => this.checkFiles(), POLL_MS).unref()
   }
 
   close(): void {
     this.watch([])
-    clearTimeout(this.settling)
+    clearTimeout(this.debounceTimer)
   }
 
-  private watchFolders(): void {
-    const wanted = new Set([...this.seen.keys()].map((path) => dirname(path)))
-    for (const [folder, watcher] of this.folders) {
-      if (wanted.has(folder)) continue
+  private watchDirectories(): void {
+    const directories = new Set([...this.fingerprints.keys()].map((path) => dirname(path)))
+    for (const [directory, watcher] of this.directoryWatchers) {
+      if (directories.has(directory)) continue
       watcher.close()
-      this.folders.delete(folder)
+      this.directoryWatchers.delete(directory)
     }
-    for (const folder of wanted) if (!this.folders.has(folder)) this.watchFolder(folder)
+    for (const directory of directories)
+      if (!this.directoryWatchers.has(directory)) this.watchDirectory(directory)
   }
 
   /** Watches a directory. If that fails, polling still covers its files. */
-  private watchFolder(folder: string): void {
+  private watchDirectory(directory: string): void {
     try {
-      const watcher = watch(folder, { persistent: false }, () => this.settle())
+      const watcher = watch(directory, { persistent: false }, () => this.scheduleCheck())
       watcher.on('error', () => {
         watcher.close()
-        this.folders.delete(folder)
+        this.directoryWatchers.delete(directory)
       })
-      this.folders.set(folder, watcher)
+      this.directoryWatchers.set(directory, watcher)
     } catch {
-      this.folders.delete(folder)
+      this.directoryWatchers.delete(directory)
     }
   }
 
-  private settle(): void {
-    this.settling ??= setTimeout(() => this.look(), SETTLE_MS).unref()
+  private scheduleCheck(): void {
+    this.debounceTimer ??= setTimeout(() => this.checkFiles(), DEBOUNCE_MS).unref()
   }
 
-  private look(): void {
-    clearTimeout(this.settling)
-    this.settling = undefined
-    this.watchFolders()
-    const changed: string[] = []
-    for (const [path, before] of this.seen) {
-      const now = stateOf(path)
-      if (now === before) continue
-      this.seen.set(path, now)
-      changed.push(path)
+  private checkFiles(): void {
+    clearTimeout(this.debounceTimer)
+    this.debounceTimer = undefined
+    this.watchDirectories()
+    const changedPaths: string[] = []
+    for (const [path, before] of this.fingerprints) {
+      const current = getFingerprint(path)
+      if (current === before) continue
+      this.fingerprints.set(path, current)
+      changedPaths.push(path)
     }
-    if (changed.length > 0) this.changed(changed)
+    if (changedPaths.length > 0) this.changed(changedPaths)
   }
 }
 
@@ -93,7 +97,7 @@ export class FileWatch {
  * Returns a fingerprint that changes when the file is written or replaced, following symlinks.
  * Empty if the file does not exist.
  */
-function stateOf(path: string): string {
+function getFingerprint(path: string): string {
   try {
     const { dev, ino, size, mtimeNs } = statSync(path, { bigint: true })
     return [dev, ino, size, mtimeNs].join(' ')

@@ -42,6 +42,6 @@ export function parseByteSize(text: string): number | undefined {
  */
 export function formatByteSize(bytes: number): string | number {
   if (bytes === 0) return 0
-  const fitting = BINARY_UNITS.find(([, unitBytes]) => bytes % unitBytes === 0)
-  return fitting === undefined ? bytes : `${bytes / fitting[1]}${fitting[0]}`
+  const exactUnit = BINARY_UNITS.find(([, unitBytes]) => bytes % unitBytes === 0)
+  return exactUnit === undefined ? bytes : `${bytes / exactUnit[1]}${exactUnit[0]}`
 }

@@ -1,11 +1,11 @@
 import { assert } from '../../std/assert.ts'
-import type { Reload } from './reload.ts'
+import type { ReloadMode } from './reload.ts'
 
 /** A JSON Schema, or a part of one. */
 export type JsonSchema = Readonly<Record<string, unknown>>
 
 /** The parsed value, or an error message such as `timeout is not a duration`. */
-export type Parsed<Value> = { readonly value: Value } | { readonly refused: string }
+export type ParseResult<Value> = { readonly value: Value } | { readonly refused: string }
 
 /**
  * How to treat a setting that is present but empty. Scripts and templates produce empty values when
@@ -27,7 +27,7 @@ export type IfEmpty = 'harmless' | 'deliberate' | 'refused'
  * Requires a field to state how empty values are treated. There is deliberately no default, so that
  * the compiler forces the choice.
  */
-export type Declared = { readonly ifEmpty: IfEmpty } | { readonly required: true }
+export type EmptyPolicy = { readonly ifEmpty: IfEmpty } | { readonly required: true }
 
 export interface FieldOptions<Value = unknown> {
   /** A few sentences for operators, shown in the help and the configuration reference. */
@@ -68,7 +68,7 @@ export interface FieldOptions<Value = unknown> {
   /** The number's unit as shown in help, e.g. `connections`. */
   readonly unit?: string
   /** When a changed value takes effect. Defaults to false, i.e. after a restart. */
-  readonly reload?: Reload
+  readonly reload?: ReloadMode
   /** Extra validation. Returns an error message if the value is invalid. */
   check?(value: Value): string | undefined
   /** Like `check`, for a value that refers to a file. Skipped by `config check --skip-files`. */
@@ -76,7 +76,7 @@ export interface FieldOptions<Value = unknown> {
 }
 
 /** How one kind of value is parsed, formatted and described. */
-export interface Kind<Value> {
+export interface FieldKind<Value> {
   /** The type name shown in help, e.g. `duration`. */
   readonly type: string
   /** Describes the allowed values in error messages. */
@@ -93,11 +93,11 @@ export interface Kind<Value> {
   /** For a `_file` setting: the key of the sibling setting whose value the file holds. */
   readonly contentOf?: string
   /** Parses a value. `name` is the field's name in error messages, e.g. `bind addr`. */
-  parse(text: string, name: string): Parsed<Value>
+  parse(text: string, name: string): ParseResult<Value>
   /** Formats a value for YAML, in a form that `parse` accepts. */
   format(value: Value): string | number | boolean
   /** Creates a value that tracks its file (`followsFile`). `text` is the file's current content. */
-  ofFile?(path: string, text: string): Value
+  fromFile?(path: string, text: string): Value
   /** Masks the secret parts of an unparsed, possibly invalid value. */
   readonly mask?: (text: string) => string
   /** Returns a warning about a valid value, as a phrase to append to the setting's name. */
@@ -108,7 +108,7 @@ export interface Kind<Value> {
  * A setting with a single value. Every field is parsed from a string, whether it comes from a flag,
  * a YAML scalar or the environment.
  */
-export interface Field<Value> extends Kind<Value> {
+export interface Field<Value> extends FieldKind<Value> {
   readonly node: 'field'
   readonly options: FieldOptions
   readonly initial: Value
@@ -116,7 +116,7 @@ export interface Field<Value> extends Kind<Value> {
 }
 
 export function defineField<Value>(
-  kind: Kind<Value>,
+  kind: FieldKind<Value>,
   options: FieldOptions<Value> & { readonly default?: string | number | boolean },
 ): Field<Value> {
   const isEmpty = (value: Value) => kind.format(value) === kind.format(kind.empty)
@@ -137,7 +137,7 @@ export function defineField<Value>(
   }
 }
 
-function initialValue<Value>(kind: Kind<Value>, text?: string | number | boolean): Value {
+function initialValue<Value>(kind: FieldKind<Value>, text?: string | number | boolean): Value {
   if (text === undefined) return kind.empty
   const parsed = kind.parse(String(text), 'default')
   assert('value' in parsed, `${text} is a valid default for a ${kind.type}`)

@@ -122,6 +122,6 @@ test('all files that the configuration depends on are listed', () => {
   const yaml = `tls: { cert: ${cert} }\ntenants: [{ auth: { hmac_secret_key_file: ${key} } }]\n`
   const file = write('piko.yaml', yaml)
   const argv = ['--config.path', file]
-  const { files } = loadCommand({ root, own: section({}), argv, env: {} })
+  const { files } = loadCommand({ root, flags: section({}), argv, env: {} })
   expect(files).toEqual([file, cert, key])
 })

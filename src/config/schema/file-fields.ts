@@ -1,19 +1,25 @@
 import { MASK } from '../../std/mask-url.ts'
-import { type Declared, defineField, type Field, type FieldOptions, type Kind } from './field.ts'
-import { spokenName, yamlName } from './names.ts'
+import {
+  type EmptyPolicy,
+  defineField,
+  type Field,
+  type FieldOptions,
+  type FieldKind,
+} from './field.ts'
+import { toDisplayName, yamlName } from './names.ts'
 
 /**
  * Defines a file path setting, empty if unset. A change to the file triggers a reload
  * (`Reloadable`), during which the program re-reads it.
  */
-export function path(options: FieldOptions<string> & Declared): Field<string> {
+export function path(options: FieldOptions<string> & EmptyPolicy): Field<string> {
   return defineField(pathKind, options)
 }
 
 /** Matches PEM, base64-encoded PEM, or a JWT. */
 const KEY_MATERIAL = /-----BEGIN |^LS0tLS1CRUdJT|^eyJ[\w-]+\.eyJ/
 
-const pathKind: Kind<string> = {
+const pathKind: FieldKind<string> = {
   type: 'path',
   allowed: 'the path of a file',
   empty: '',
@@ -49,14 +55,14 @@ export function orFile<const Key extends string, Value>(
   key: Key,
   field: Field<Value>,
 ): WithFile<Key, Value> {
-  const spoken = spokenName(yamlName(key))
+  const displayName = toDisplayName(yamlName(key))
   const { reload = false, basic = false, ifEmpty = 'harmless', mayBeWiped = false } = field.options
   const options = {
     reload,
     basic,
     ifEmpty,
     mayBeWiped,
-    help: `File containing the ${spoken}. An alternative to setting it inline.`,
+    help: `File containing the ${displayName}. An alternative to setting it inline.`,
   }
   const pair: Record<string, Field<Value> | Field<string>> = {
     [key]: field,

@@ -19,6 +19,6 @@ export function flagName(path: readonly string[]): string {
 }
 
 /** `bind_addr` → `bind addr`, as in the Go Piko's messages: `missing bind addr`. */
-export function spokenName(name: string): string {
+export function toDisplayName(name: string): string {
   return name.replaceAll('_', ' ')
 }

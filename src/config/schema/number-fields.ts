@@ -5,8 +5,8 @@ import {
   type Field,
   type FieldOptions,
   type JsonSchema,
-  type Kind,
-  type Parsed,
+  type FieldKind,
+  type ParseResult,
 } from './field.ts'
 
 type NumberOptions = FieldOptions<number> & {
@@ -35,15 +35,15 @@ const NS_PER_MS = 1e6
 /** Defines an integer setting. */
 export function integer(options: NumberOptions): Field<number> {
   const { min = Number.MIN_SAFE_INTEGER, max = Number.MAX_SAFE_INTEGER } = options
-  const kind: Kind<number> = {
+  const kind: FieldKind<number> = {
     type: 'integer',
-    allowed: `a whole number${spanOf(options)}`,
+    allowed: `a whole number${describeRange(options)}`,
     empty: 0,
     json: { type: 'integer', ...limits(options) },
     parse(text, name) {
       const value = /^[+-]?\d[\d_]*$/.test(text) ? Number(text.replaceAll('_', '')) : Number.NaN
       if (!Number.isSafeInteger(value)) return { refused: `${name} is not a whole number` }
-      return inRange(value, name, { min, max, show: String })
+      return checkRange(value, name, { min, max, show: String })
     },
     format: (value) => value,
   }
@@ -54,15 +54,15 @@ export function integer(options: NumberOptions): Field<number> {
 export function number(options: NumberOptions): Field<number> {
   const { min = -Number.MAX_VALUE, max = Number.MAX_VALUE } = options
   const decimal = /^[+-]?(\d[\d_]*(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i
-  const kind: Kind<number> = {
+  const kind: FieldKind<number> = {
     type: 'number',
-    allowed: `a number${spanOf(options)}`,
+    allowed: `a number${describeRange(options)}`,
     empty: 0,
     json: { type: 'number', ...limits(options) },
     parse(text, name) {
       const value = decimal.test(text) ? Number(text.replaceAll('_', '')) : Number.NaN
       if (!Number.isFinite(value)) return { refused: `${name} is not a number` }
-      return inRange(value, name, { min, max, show: String })
+      return checkRange(value, name, { min, max, show: String })
     },
     format: (value) => value,
   }
@@ -76,9 +76,9 @@ export function number(options: NumberOptions): Field<number> {
 export function duration(options: DurationOptions): Field<number> {
   const min = parseDuration(options.min ?? '0') ?? 0
   const max = parseDuration(options.max ?? TIMER_MAX) ?? 0
-  const kind: Kind<number> = {
+  const kind: FieldKind<number> = {
     type: 'duration',
-    allowed: `a duration${spanOf(options)}, such as 100ms, 30s or 1m30s`,
+    allowed: `a duration${describeRange(options)}, such as 100ms, 30s or 1m30s`,
     empty: 0,
     json: {
       type: 'string',
@@ -90,7 +90,7 @@ export function duration(options: DurationOptions): Field<number> {
       const value = parseDuration(text)
       if (value === undefined) return { refused: `${name} is not a duration` }
       const rounded = Math.round(value * NS_PER_MS) / NS_PER_MS
-      return inRange(rounded, name, { min, max, show: formatDuration })
+      return checkRange(rounded, name, { min, max, show: formatDuration })
     },
     format: formatDuration,
   }
@@ -101,16 +101,16 @@ export function duration(options: DurationOptions): Field<number> {
 export function bytes(options: BytesOptions): Field<number> {
   const { min = 0, max = Number.MAX_SAFE_INTEGER } = options
   const show = (value: number) => String(formatByteSize(value))
-  const kind: Kind<number> = {
+  const kind: FieldKind<number> = {
     type: 'bytes',
-    allowed: `a size in bytes${spanOf(options, show)}, such as 262144, 256KiB or 1MB`,
+    allowed: `a size in bytes${describeRange(options, show)}, such as 262144, 256KiB or 1MB`,
     empty: 0,
     json: { type: ['integer', 'string'], minimum: min, pattern: '^[0-9_.]+ ?([kKmMgG]?i?[bB])?$' },
     parse(text, name) {
       if (/^-\d/.test(text)) return { refused: `${name} cannot be negative` }
       const value = parseByteSize(text)
       if (value === undefined) return { refused: `${name} is not a size in bytes` }
-      return inRange(value, name, { min, max, show })
+      return checkRange(value, name, { min, max, show })
     },
     format: formatByteSize,
   }
@@ -127,12 +127,12 @@ const BOOLEANS: ReadonlyMap<string, boolean> = new Map([
  * disables it.
  */
 export function flag(options: FieldOptions<boolean> & { readonly default?: boolean }) {
-  const kind: Kind<boolean> = {
+  const kind: FieldKind<boolean> = {
     type: 'boolean',
     allowed: 'true or false',
     empty: false,
     json: { type: 'boolean' },
-    parse(text, name): Parsed<boolean> {
+    parse(text, name): ParseResult<boolean> {
       const value = BOOLEANS.get(text.toLowerCase())
       return value === undefined ? { refused: `${name} is not true or false` } : { value }
     },
@@ -146,7 +146,7 @@ export function impliedFlag({
   implied,
   ...options
 }: FieldOptions<boolean | undefined> & { readonly implied: boolean }): Field<boolean | undefined> {
-  const kind: Kind<boolean | undefined> = {
+  const kind: FieldKind<boolean | undefined> = {
     ...flag({ help: options.help }),
     empty: undefined,
     format: (value) => value ?? implied,
@@ -162,7 +162,7 @@ export function impliedNumber({
 }: Omit<NumberOptions, 'default' | 'check'> & { readonly implied: number }): Field<
   number | undefined
 > {
-  const kind: Kind<number | undefined> = {
+  const kind: FieldKind<number | undefined> = {
     ...number(options),
     empty: undefined,
     format: (value) => value ?? implied,
@@ -177,7 +177,7 @@ interface Range {
   readonly show: (value: number) => string
 }
 
-function inRange(value: number, name: string, { min, max, show }: Range): Parsed<number> {
+function checkRange(value: number, name: string, { min, max, show }: Range): ParseResult<number> {
   if (value < 0 && min === 0) return { refused: `${name} cannot be negative` }
   if (value < min) return { refused: `${name} cannot be less than ${show(min)}` }
   if (value > max) return { refused: `${name} cannot exceed ${show(max)}` }
@@ -187,7 +187,7 @@ function inRange(value: number, name: string, { min, max, show }: Range): Parsed
 /**
  * Describes a range for messages: ` from 1 to 10`, ` of at least 1`, and so on. Empty if unbounded.
  */
-function spanOf<Limit extends string | number>(
+function describeRange<Limit extends string | number>(
   { min, max }: { readonly min?: Limit; readonly max?: Limit },
   show: (limit: Limit) => string = String,
 ): string {

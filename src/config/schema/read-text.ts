@@ -14,18 +14,18 @@ const REASONS: Readonly<Record<string, string>> = {
 }
 
 /** Why a file is unusable: an error phrase to append to its name, and the system error code. */
-export interface RefusedFile {
+export interface FileError {
   readonly refused: string
   readonly code?: string | undefined
 }
 
-export type FileText = { readonly text: string } | RefusedFile
+export type FileText = { readonly text: string } | FileError
 
 /**
  * Reads a configuration file, key file or pipe, up to a size limit. The default limit is over a
  * thousand times the size of a large configuration.
  */
-export function readBytes(path: string, mibMax = 1): { readonly bytes: Buffer } | RefusedFile {
+export function readBytes(path: string, mibMax = 1): { readonly bytes: Buffer } | FileError {
   let fd: number | undefined
   try {
     fd = openSync(path, 'r')
@@ -56,11 +56,11 @@ export function readText(path: string): FileText {
 export function decodeText(bytes: Buffer): FileText {
   if (isDer(bytes))
     return { refused: 'is binary (DER or PKCS #12); convert it to PEM with openssl' }
-  const mark = bytes.toString('hex', 0, 2)
+  const bom = bytes.toString('hex', 0, 2)
   try {
-    const ordered = mark === 'feff' ? Buffer.from(bytes).swap16() : bytes
-    const encoding = mark === 'feff' || mark === 'fffe' ? 'utf-16le' : 'utf-8'
-    const text = new TextDecoder(encoding, { fatal: true }).decode(ordered)
+    const littleEndianBytes = bom === 'feff' ? Buffer.from(bytes).swap16() : bytes
+    const encoding = bom === 'feff' || bom === 'fffe' ? 'utf-16le' : 'utf-8'
+    const text = new TextDecoder(encoding, { fatal: true }).decode(littleEndianBytes)
     return text.includes('\0') ? { refused: 'is not a text file; save it as UTF-8' } : { text }
   } catch {
     return { refused: 'is not UTF-8 text; save it as UTF-8' }

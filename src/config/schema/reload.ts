@@ -5,14 +5,17 @@
  * - `true`: immediately on reload.
  * - `'workers'`: when a worker process starts. A program with workers replaces them on reload.
  */
-export type Reload = boolean | 'workers'
+export type ReloadMode = boolean | 'workers'
 
 /** Combines a section's reload mode with a setting's. The one that takes effect sooner wins. */
-export function soonerReload(above: Reload, own: Reload = false): Reload {
-  return above === true || own === true || above || own
+export function combineReloadModes(
+  inherited: ReloadMode,
+  declared: ReloadMode = false,
+): ReloadMode {
+  return inherited === true || declared === true || inherited || declared
 }
 
 /** Whether a changed value takes effect without restarting the program. */
-export function isReloaded(reload: Reload, hasWorkers: boolean): boolean {
+export function isReloadable(reload: ReloadMode, hasWorkers: boolean): boolean {
   return reload === true || (reload === 'workers' && hasWorkers)
 }

@@ -1,4 +1,4 @@
-import { bareToken } from '../../std/key-text.ts'
+import { normalizeToken } from '../../std/key-text.ts'
 import { readText } from './read-text.ts'
 import { SecretText } from './secret-text.ts'
 
@@ -43,6 +43,6 @@ export class SecretFile extends SecretText {
  */
 export class TokenFile extends SecretFile {
   override reveal(): string {
-    return bareToken(super.reveal())
+    return normalizeToken(super.reveal())
   }
 }

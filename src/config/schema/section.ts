@@ -1,7 +1,7 @@
 import { text } from './text-fields.ts'
-import type { Declared, Field, FieldOptions, IfEmpty } from './field.ts'
+import type { EmptyPolicy, Field, FieldOptions, IfEmpty } from './field.ts'
 import { flagName, yamlName } from './names.ts'
-import { soonerReload, type Reload } from './reload.ts'
+import { combineReloadModes, type ReloadMode } from './reload.ts'
 
 /** A list of values of one kind: a YAML list, or a repeated or comma-separated flag. */
 export interface List<Value> {
@@ -80,7 +80,7 @@ export interface SectionOptions<Fields extends Shape = Shape> {
    */
   readonly off?: string
   /** When changes to any setting in this section take effect. */
-  readonly reload?: Reload
+  readonly reload?: ReloadMode
   /** Returns computed defaults by key, for settings that depend on others in the section. */
   defaults?(config: ConfigOf<Section<Fields>>): Readonly<Record<string, unknown>>
   /** Cross-field validation. Only called if every field is individually valid. */
@@ -111,7 +111,7 @@ export function list(options: ListOptions<unknown>): List<unknown> {
 }
 
 type ListOptions<Value> = FieldOptions<readonly Value[]> &
-  Declared & {
+  EmptyPolicy & {
     readonly default?: readonly Value[]
     /**
      * The item type. Give it `ifEmpty: 'refused'` if losing an item would make the list more
@@ -124,7 +124,7 @@ type ListOptions<Value> = FieldOptions<readonly Value[]> &
 
 export function items<Fields extends Shape>(
   of: Section<Fields>,
-  options: ItemsOptions<readonly ConfigOf<Section<Fields>>[]> & Declared,
+  options: ItemsOptions<readonly ConfigOf<Section<Fields>>[]> & EmptyPolicy,
 ): Items<Fields> {
   return { node: 'items', of, options }
 }
@@ -136,7 +136,7 @@ export interface Child {
   readonly setting: Setting
 }
 
-export function childrenOf(parent: Section): Child[] {
+export function getChildren(parent: Section): Child[] {
   return Object.entries(parent.fields).map(([key, setting]) => ({
     key,
     name: setting.options.name ?? yamlName(withoutUnit(key, setting)),
@@ -155,31 +155,31 @@ export interface Leaf {
   /** The flag name without leading dashes. Undefined if the setting has no flag. */
   readonly flag: string | undefined
   readonly setting: Field<unknown> | List<unknown> | Items
-  readonly reload: Reload
+  readonly reload: ReloadMode
 }
 
 /** Yields all leaf settings under `root`, in declaration order. */
-export function* leavesOf(
+export function* walkLeaves(
   root: Section,
-  { path = [], yamlOnly = false, reload = false }: Inherited = {},
+  { path = [], yamlOnly = false, reload = false }: InheritedOptions = {},
 ): Generator<Leaf> {
-  for (const { name, setting } of childrenOf(root)) {
-    const here = {
+  for (const { name, setting } of getChildren(root)) {
+    const inherited = {
       path: [...path, name],
       yamlOnly: yamlOnly || setting.options.yamlOnly === true || setting.node === 'items',
-      reload: soonerReload(reload, setting.options.reload),
+      reload: combineReloadModes(reload, setting.options.reload),
     }
-    if (setting.node === 'section') yield* leavesOf(setting, here)
+    if (setting.node === 'section') yield* walkLeaves(setting, inherited)
     else {
-      const flag = here.yamlOnly ? undefined : flagName(here.path)
-      yield { path: here.path, flag, setting, reload: here.reload }
+      const flag = inherited.yamlOnly ? undefined : flagName(inherited.path)
+      yield { path: inherited.path, flag, setting, reload: inherited.reload }
     }
   }
 }
 
 /** Options that a setting inherits from its enclosing sections. */
-interface Inherited {
+interface InheritedOptions {
   readonly path?: readonly string[]
   readonly yamlOnly?: boolean
-  readonly reload?: Reload
+  readonly reload?: ReloadMode
 }

@@ -1,17 +1,23 @@
 import { formatHostPort, type HostPort, parseHostPort } from '../../std/host-port.ts'
-import { bareToken, isQuoted } from '../../std/key-text.ts'
+import { normalizeToken, isQuoted } from '../../std/key-text.ts'
 import { maskUrl } from '../../std/mask-url.ts'
-import { type Declared, defineField, type Field, type FieldOptions, type Kind } from './field.ts'
+import {
+  type EmptyPolicy,
+  defineField,
+  type Field,
+  type FieldOptions,
+  type FieldKind,
+} from './field.ts'
 import { SecretFile, TokenFile } from './secret-file.ts'
 import { SecretText } from './secret-text.ts'
 
-type TextOptions = FieldOptions<string> & Declared & { readonly default?: string }
+type TextOptions = FieldOptions<string> & EmptyPolicy & { readonly default?: string }
 type ChoiceOptions<Choice> = FieldOptions<Choice> & { readonly default?: Choice }
-type AddressOptions = FieldOptions<HostPort> & Declared & { readonly default?: string }
+type AddressOptions = FieldOptions<HostPort> & EmptyPolicy & { readonly default?: string }
 
 /** Defines a string setting, empty if unset. */
 export function text(options: TextOptions): Field<string> {
-  const kind: Kind<string> = {
+  const kind: FieldKind<string> = {
     type: 'text',
     allowed: 'a text',
     empty: '',
@@ -22,7 +28,7 @@ export function text(options: TextOptions): Field<string> {
   return defineField(kind, options)
 }
 
-const secretKind: Kind<SecretText> = {
+const secretKind: FieldKind<SecretText> = {
   type: 'secret',
   allowed: 'a text',
   empty: new SecretText(''),
@@ -30,11 +36,11 @@ const secretKind: Kind<SecretText> = {
   secret: true,
   parse: (value) => ({ value: new SecretText(value) }),
   format: (value) => value.toString(),
-  ofFile: (path, value) => new SecretFile(path, value),
+  fromFile: (path, value) => new SecretFile(path, value),
 }
 
 /** Defines a setting for a password or private key, which is masked wherever it is printed. */
-export function secret(options: FieldOptions<SecretText> & Declared): Field<SecretText> {
+export function secret(options: FieldOptions<SecretText> & EmptyPolicy): Field<SecretText> {
   return defineField(secretKind, options)
 }
 
@@ -43,20 +49,30 @@ export function secret(options: FieldOptions<SecretText> & Declared): Field<Secr
  * only cause a warning.
  */
 export function sharedSecret(options: FieldOptions<SecretText>): Field<SecretText> {
-  return defineField({ ...secretKind, advise: accidentIn }, { ifEmpty: 'deliberate', ...options })
+  return defineField(
+    { ...secretKind, advise: findSecretWarning },
+    { ifEmpty: 'deliberate', ...options },
+  )
 }
 
-const ACCIDENTS: readonly (readonly [isIn: (value: string) => boolean, what: string])[] = [
-  [(value) => value.startsWith('\ufeff'), 'begins with a byte order mark, which a file would lose'],
-  [(value) => /[\r\n]$/.test(value), 'ends with a line break, which a file would lose'],
-  [(value) => value !== value.trim(), 'begins or ends with whitespace'],
-  [isQuoted, 'is wrapped in quotes'],
-  [(value) => /[\r\n]/.test(value), 'has several lines'],
-]
+const SUSPICIOUS_PATTERNS: readonly (readonly [isIn: (value: string) => boolean, what: string])[] =
+  [
+    [
+      (value) => value.startsWith('\ufeff'),
+      'begins with a byte order mark, which a file would lose',
+    ],
+    [(value) => /[\r\n]$/.test(value), 'ends with a line break, which a file would lose'],
+    [(value) => value !== value.trim(), 'begins or ends with whitespace'],
+    [isQuoted, 'is wrapped in quotes'],
+    [(value) => /[\r\n]/.test(value), 'has several lines'],
+  ]
 
-function accidentIn(value: string): string | undefined {
-  const what = ACCIDENTS.find(([isIn]) => isIn(value))?.[1]
-  return what && `${what}; that is part of the secret, so all who share it need the same bytes`
+function findSecretWarning(value: string): string | undefined {
+  const description = SUSPICIOUS_PATTERNS.find(([matches]) => matches(value))?.[1]
+  return (
+    description &&
+    `${description}; that is part of the secret, so all who share it need the same bytes`
+  )
 }
 
 /**
@@ -64,16 +80,16 @@ function accidentIn(value: string): string | undefined {
  * stripped.
  */
 export function bearerToken(options: FieldOptions<SecretText>): Field<SecretText> {
-  const kind: Kind<SecretText> = {
+  const kind: FieldKind<SecretText> = {
     ...secretKind,
     parse(value, name) {
-      const token = bareToken(value)
+      const token = normalizeToken(value)
       const isBlank = token === '' && value !== '' && options.mayBeWiped !== true
       if (isBlank) return { refused: `${name} has only blanks or quotes` }
       if (/[\r\n]/.test(token)) return { refused: `${name} has several lines; a token is one` }
       return { value: new SecretText(token) }
     },
-    ofFile: (path, value) => new TokenFile(path, value),
+    fromFile: (path, value) => new TokenFile(path, value),
   }
   return defineField(kind, { followsFile: true, ifEmpty: 'harmless', ...options })
 }
@@ -85,7 +101,7 @@ export function address(
 export function address(options: AddressOptions): Field<HostPort | undefined>
 export function address(options: AddressOptions): Field<HostPort | undefined> {
   const mayBeEmpty = options.default === undefined
-  const kind: Kind<HostPort | undefined> = {
+  const kind: FieldKind<HostPort | undefined> = {
     type: 'address',
     allowed: 'host:port, as in 10.0.0.1:8000, or :port for every address of the host',
     empty: undefined,
@@ -107,7 +123,7 @@ export function url(
   options: TextOptions & { readonly schemes?: readonly string[] },
 ): Field<string> {
   const { schemes = ['http', 'https'] } = options
-  const kind: Kind<string> = {
+  const kind: FieldKind<string> = {
     type: 'url',
     allowed: `a URL that begins with ${schemes.map((scheme) => `${scheme}://`).join(' or ')}`,
     empty: '',
@@ -137,22 +153,22 @@ export function choice<const Choice extends string>(
   choices: readonly [Choice, ...Choice[]],
   options: ChoiceOptions<Choice>,
 ): Field<Choice> {
-  const booleans = choices.flatMap((known) => BOOLEANS[known] ?? [])
+  const booleans = choices.flatMap((candidate) => BOOLEANS[candidate] ?? [])
   const type = booleans.length === 0 ? 'string' : ['string', 'boolean']
-  const kind: Kind<Choice> = {
+  const kind: FieldKind<Choice> = {
     type: 'choice',
     allowed: choices.join(', '),
     empty: choices[0],
     choices,
     json: { type, enum: [...choices, ...booleans] },
-    parse(written, name) {
-      if (written === '') return { refused: `missing ${name}` }
-      const word = written.toLowerCase()
+    parse(input, name) {
+      if (input === '') return { refused: `missing ${name}` }
+      const word = input.toLowerCase()
       const value = choices.find(
-        (known) => known.toLowerCase() === word || String(BOOLEANS[known]) === word,
+        (candidate) => candidate.toLowerCase() === word || String(BOOLEANS[candidate]) === word,
       )
       if (value !== undefined) return { value }
-      return { refused: `unsupported ${name}: ${written}` }
+      return { refused: `unsupported ${name}: ${input}` }
     },
     format: (value) => value,
   }

@@ -4,8 +4,8 @@ import { expect, test } from 'vitest'
 import { BodyDecoder } from './body-decoder.ts'
 import type { BodyFraming } from './body-framing.ts'
 import { CHUNK_LINE_BYTES_MAX } from './chunk-size.ts'
-import { CHUNK_TAIL, chunkLead, lastChunk } from './chunked-encoder.ts'
-import type { Fields } from '../../http/fields.ts'
+import { CHUNK_TAIL, formatChunkSize, formatLastChunk } from './chunked-encoder.ts'
+import type { RawHeaders } from '../../http/headers.ts'
 
 const TRAILER_BYTES_MAX = 200
 const CHUNKED: BodyFraming = { kind: 'chunked' }
@@ -16,7 +16,7 @@ const decodeLatin1 = (bytes: Uint8Array, start: number, end: number) =>
 /** The result of decoding: the text of the body, where it ended, and how. */
 interface Outcome {
   body: string
-  trailers: Fields | undefined
+  trailers: RawHeaders | undefined
   consumed: number
   code: string | undefined
   ending: 'complete' | 'truncated'
@@ -25,14 +25,14 @@ interface Outcome {
 /** Decodes a string in chunks of the given sizes, with the remainder as the last chunk. */
 function decode(framing: BodyFraming, text: string, sizes: number[] = []): Outcome {
   let body = ''
-  let trailers: Fields | undefined
+  let trailers: RawHeaders | undefined
   const sink = {
     data: (bytes: Uint8Array) => {
       expect(bytes.length).toBeGreaterThan(0)
       expect(trailers).toBeUndefined()
       body += Buffer.from(bytes).toString('latin1')
     },
-    end: (fields: Fields) => {
+    end: (fields: RawHeaders) => {
       expect(trailers).toBeUndefined()
       trailers = fields
     },
@@ -95,11 +95,11 @@ test('BodyDecoder: decodes a chunked body with arbitrary chunks, however the inp
     fc.property(chunksArb, trailersArb, sizesArb, (chunks, trailers, sizes) => {
       const encoded = chunks
         .map(([data, extension]) => {
-          const lead = chunkLead(data.length).replace('\r\n', `${extension}\r\n`)
+          const lead = formatChunkSize(data.length).replace('\r\n', `${extension}\r\n`)
           return lead + data + CHUNK_TAIL
         })
         .join('')
-      const text = encoded + lastChunk(trailers)
+      const text = encoded + formatLastChunk(trailers)
       expect(decode(CHUNKED, `${text}NEXT`, sizes)).toEqual({
         body: chunks.map(([data]) => data).join(''),
         trailers,
@@ -297,13 +297,13 @@ test.each([
 
 test('BodyDecoder: coalesces a long run of small chunks, preserving their order', () => {
   const texts = Array.from({ length: 5_000 }, (_, i) => `${i % 10}`.repeat(i === 999 ? 300 : 1))
-  const chunks = texts.map((text) => chunkLead(text.length) + text + CHUNK_TAIL).join('')
+  const chunks = texts.map((text) => formatChunkSize(text.length) + text + CHUNK_TAIL).join('')
   const pieces = []
   const sink = { data: (bytes) => pieces.push(Buffer.from(bytes)), end: () => pieces.push('end') }
   const decoder = new BodyDecoder(CHUNKED, sink, { decodeLatin1, trailerBytesMax: 0 })
   decoder.push(Buffer.from(chunks))
   expect(pieces.join('')).toBe(texts.join(''))
-  decoder.push(Buffer.from(chunks + lastChunk([])))
+  decoder.push(Buffer.from(chunks + formatLastChunk([])))
   expect(pieces.join('')).toBe(`${texts.join('').repeat(2)}end`)
   expect(pieces.length).toBeLessThan(200)
 })
@@ -312,11 +312,11 @@ test('BodyDecoder: chunks after a long run decode the same as when pushed byte b
   const run = '1\r\nx\r\n'.repeat(70)
   const whole = fc
     .tuple(fc.string({ minLength: 1, maxLength: 300, size: 'max' }), fc.constantFrom('', '0'))
-    .map(([text, zero]) => zero + chunkLead(text.length).toUpperCase() + text + CHUNK_TAIL)
+    .map(([text, zero]) => zero + formatChunkSize(text.length).toUpperCase() + text + CHUNK_TAIL)
   const scrap = fc.constantFrom('1', 'a', 'g', '0', ' ', ';x', '\r', '\n', '\r\n', '\x11', '1\r\nx')
   fc.assert(
     fc.property(fc.array(fc.oneof(whole, scrap)), (parts) => {
-      const text = run + parts.join('') + lastChunk([])
+      const text = run + parts.join('') + formatLastChunk([])
       const { body, ending, code } = decode(CHUNKED, text, Array(text.length).fill(1))
       expect(decode(CHUNKED, text)).toMatchObject({ body, ending, code })
     }),

@@ -1,10 +1,10 @@
 import { unreachable } from '../../std/assert.ts'
 import type { BodyFraming } from './body-framing.ts'
-import { CHUNK_LINE_BYTES_MAX, parseChunkSize, withoutPadding } from './chunk-size.ts'
-import type { Fields } from '../../http/fields.ts'
+import { CHUNK_LINE_BYTES_MAX, parseChunkSize, stripSizePadding } from './chunk-size.ts'
+import type { RawHeaders } from '../../http/headers.ts'
 import type { DecodeLatin1 } from '../head/head-reader.ts'
 import { LineReader } from './line-reader.ts'
-import { joinSmallChunks } from './small-chunks.ts'
+import { coalesceSmallChunks } from './small-chunks.ts'
 import { parseTrailers } from './trailers.ts'
 import { HttpViolation, type HttpViolationCode } from '../head/violation.ts'
 
@@ -12,7 +12,7 @@ export interface BodyHandler {
   /** The next bytes of the body. Never empty, and usually a view into the pushed chunk. */
   data(bytes: Uint8Array): void
   /** The body is complete. Called at most once, and never for a truncated or malformed body. */
-  end(trailers: Fields): void
+  end(trailers: RawHeaders): void
 }
 
 export interface BodyDecoderOptions {
@@ -20,16 +20,16 @@ export interface BodyDecoderOptions {
   /** Maximum total size of the trailer lines, including their CRLFs. */
   readonly trailerBytesMax: number
   /** Whether to allow whitespace after a chunk size, which some legacy services send. */
-  readonly takesPaddedSizes?: boolean
+  readonly allowsPaddedSizes?: boolean
 }
 
-const NO_TRAILERS: Fields = []
+const NO_TRAILERS: RawHeaders = []
 
 /**
  * The first 64 chunks in each `push` are delivered individually, because some clients rely on chunk
  * boundaries. Later small chunks are coalesced.
  */
-const SINGLE_CHUNKS_MAX = 64
+const UNCOALESCED_CHUNKS_MAX = 64
 
 type State = 'empty' | 'bytes' | 'until-close' | ChunkedState | 'done'
 type ChunkedState = 'chunk-size' | 'chunk-data' | 'chunk-end' | 'trailers'
@@ -55,28 +55,28 @@ type ChunkedState = 'chunk-size' | 'chunk-data' | 'chunk-end' | 'trailers'
 export class BodyDecoder {
   private readonly sink: BodyHandler
   private readonly trailerBytesMax: number
-  private readonly takesPaddedSizes: boolean
+  private readonly allowsPaddedSizes: boolean
   private readonly decodeLatin1: DecodeLatin1
   /** Whether trailers follow a Content-Length body. */
   private readonly hasTrailers: boolean
   /** Created lazily, when the first line is read. */
-  private lines: LineReader | undefined
+  private lineReader: LineReader | undefined
   private state: State
   /** Bytes of the body, or of the current chunk, that have not arrived yet. */
   private remaining: number
   /** The number of chunks decoded so far in the current `push`. */
   private chunkCount = 0
   private trailerText = ''
-  private refused: HttpViolation | undefined
+  private bodyViolation: HttpViolation | undefined
 
   constructor(framing: BodyFraming, sink: BodyHandler, options: BodyDecoderOptions) {
     this.sink = sink
     this.trailerBytesMax = options.trailerBytesMax
-    this.takesPaddedSizes = options.takesPaddedSizes === true
+    this.allowsPaddedSizes = options.allowsPaddedSizes === true
     this.decodeLatin1 = options.decodeLatin1
     this.remaining = framing.kind === 'length' ? framing.bytes : 0
     this.hasTrailers = framing.kind === 'length' && framing.hasTrailers === true
-    this.state = firstState(framing)
+    this.state = initialState(framing)
   }
 
   /** Whether the whole body has been consumed. */
@@ -86,7 +86,7 @@ export class BodyDecoder {
 
   /** Why the body was rejected. Nothing is decoded after a violation. */
   get violation(): HttpViolation | undefined {
-    return this.refused
+    return this.bodyViolation
   }
 
   /** Decodes a chunk. Returns how many of its bytes belong to the body. */
@@ -94,7 +94,7 @@ export class BodyDecoder {
     if (this.state === 'empty') this.complete(NO_TRAILERS)
     let at = 0
     this.chunkCount = 0
-    while (at < chunk.length && this.state !== 'done' && this.refused === undefined) {
+    while (at < chunk.length && this.state !== 'done' && this.bodyViolation === undefined) {
       at = this.step(chunk, at)
     }
     return at
@@ -111,16 +111,16 @@ export class BodyDecoder {
     switch (this.state) {
       case 'bytes':
       case 'chunk-data':
-        return this.takeData(chunk, at)
+        return this.readData(chunk, at)
       case 'until-close':
         this.sink.data(at === 0 ? chunk : chunk.subarray(at))
         return chunk.length
       case 'chunk-size':
-        return this.takeChunks(chunk, at)
+        return this.readChunks(chunk, at)
       case 'chunk-end':
-        return this.takeLine(chunk, at, 0)
+        return this.readLine(chunk, at, 0)
       case 'trailers':
-        return this.takeLine(chunk, at, this.trailerRoom())
+        return this.readLine(chunk, at, this.remainingTrailerBytes())
       case 'empty':
       case 'done':
         return at
@@ -129,7 +129,7 @@ export class BodyDecoder {
     }
   }
 
-  private takeData(chunk: Uint8Array, at: number): number {
+  private readData(chunk: Uint8Array, at: number): number {
     const end = Math.min(chunk.length, at + this.remaining)
     this.remaining -= end - at
     this.sink.data(at === 0 && end === chunk.length ? chunk : chunk.subarray(at, end))
@@ -140,16 +140,17 @@ export class BodyDecoder {
     return end
   }
 
-  private takeChunks(chunk: Uint8Array, at: number): number {
-    const joined = ++this.chunkCount > SINGLE_CHUNKS_MAX ? joinSmallChunks(chunk, at) : undefined
-    if (joined === undefined) return this.takeLine(chunk, at, CHUNK_LINE_BYTES_MAX)
-    this.sink.data(joined.data)
-    return joined.end
+  private readChunks(chunk: Uint8Array, at: number): number {
+    const coalesced =
+      ++this.chunkCount > UNCOALESCED_CHUNKS_MAX ? coalesceSmallChunks(chunk, at) : undefined
+    if (coalesced === undefined) return this.readLine(chunk, at, CHUNK_LINE_BYTES_MAX)
+    this.sink.data(coalesced.data)
+    return coalesced.end
   }
 
-  private takeLine(chunk: Uint8Array, at: number, bytesMax: number): number {
-    this.lines ??= new LineReader(this.decodeLatin1)
-    const progress = this.lines.read(chunk, at, bytesMax)
+  private readLine(chunk: Uint8Array, at: number, bytesMax: number): number {
+    this.lineReader ??= new LineReader(this.decodeLatin1)
+    const progress = this.lineReader.read(chunk, at, bytesMax)
     switch (progress.kind) {
       case 'more':
         return chunk.length
@@ -157,10 +158,10 @@ export class BodyDecoder {
         this.acceptLine(progress.text)
         return progress.end
       case 'too-long':
-        this.refused = new HttpViolation(this.tooLongCode())
+        this.bodyViolation = new HttpViolation(this.tooLongCode())
         return at
       case 'bare-line-feed':
-        this.refused = new HttpViolation('bare-line-feed')
+        this.bodyViolation = new HttpViolation('bare-line-feed')
         return at
       default:
         return unreachable(progress)
@@ -169,30 +170,30 @@ export class BodyDecoder {
 
   private acceptLine(line: string): void {
     if (this.state === 'chunk-end') this.state = 'chunk-size'
-    else if (this.state === 'chunk-size') this.acceptChunkSize(this.sizeOf(line))
+    else if (this.state === 'chunk-size') this.acceptChunkSize(this.parseSizeLine(line))
     else if (line === '') this.acceptTrailers(parseTrailers(this.trailerText))
     else this.trailerText += `${line}\r\n`
   }
 
-  private sizeOf(line: string): number | HttpViolation {
-    return parseChunkSize(this.takesPaddedSizes ? withoutPadding(line) : line)
+  private parseSizeLine(line: string): number | HttpViolation {
+    return parseChunkSize(this.allowsPaddedSizes ? stripSizePadding(line) : line)
   }
 
   private acceptChunkSize(size: number | HttpViolation): void {
     if (size instanceof HttpViolation) {
-      this.refused = size
+      this.bodyViolation = size
       return
     }
     this.remaining = size
     this.state = size === 0 ? 'trailers' : 'chunk-data'
   }
 
-  private acceptTrailers(trailers: Fields | HttpViolation): void {
-    if (trailers instanceof HttpViolation) this.refused = trailers
+  private acceptTrailers(trailers: RawHeaders | HttpViolation): void {
+    if (trailers instanceof HttpViolation) this.bodyViolation = trailers
     else this.complete(trailers)
   }
 
-  private complete(trailers: Fields): void {
+  private complete(trailers: RawHeaders): void {
     this.state = 'done'
     this.sink.end(trailers)
   }
@@ -200,7 +201,7 @@ export class BodyDecoder {
   /**
    * The maximum length of the next trailer line. The empty line that ends the trailers always fits.
    */
-  private trailerRoom(): number {
+  private remainingTrailerBytes(): number {
     return Math.max(0, this.trailerBytesMax - this.trailerText.length - 2)
   }
 
@@ -210,7 +211,7 @@ export class BodyDecoder {
   }
 }
 
-function firstState(framing: BodyFraming): State {
+function initialState(framing: BodyFraming): State {
   switch (framing.kind) {
     case 'none':
       return 'empty'

@@ -1,15 +1,15 @@
 import { expect, test } from 'vitest'
 import { requestBodyFraming, responseBodyFraming } from './body-framing.ts'
-import type { Fields } from '../../http/fields.ts'
+import type { RawHeaders } from '../../http/headers.ts'
 import { HttpViolation } from '../head/violation.ts'
 
 const show = (framing: object) => (framing instanceof HttpViolation ? framing.code : framing)
 
-const request = (fields: Fields, method = 'POST', minorVersion: 0 | 1 = 1) =>
-  show(requestBodyFraming({ method, target: '/', minorVersion, fields }))
+const request = (headers: RawHeaders, method = 'POST', minorVersion: 0 | 1 = 1) =>
+  show(requestBodyFraming({ method, target: '/', minorVersion, headers }))
 
-const response = (fields: Fields, status = 200, method = 'GET', minorVersion: 0 | 1 = 1) =>
-  show(responseBodyFraming({ status, reason: '', minorVersion, fields }, method))
+const response = (headers: RawHeaders, status = 200, method = 'GET', minorVersion: 0 | 1 = 1) =>
+  show(responseBodyFraming({ status, reason: '', minorVersion, headers }, method))
 
 const LENGTH = ['Content-Length', '5']
 const CHUNKED = ['Transfer-Encoding', 'chunked']
@@ -84,11 +84,14 @@ test.each([
   [304, 'GET'],
   [200, 'CONNECT'],
   [299, 'CONNECT'],
-])('responseBodyFraming: a %d response to %s has no body, whatever its framing fields say', (status, method) => {
-  expect(response(LENGTH, status, method)).toEqual({ kind: 'none' })
-  expect(response(CHUNKED, status, method)).toEqual({ kind: 'none' })
-  expect(response([], status, method)).toEqual({ kind: 'none' })
-})
+])(
+  'responseBodyFraming: a %d response to %s has no body, whatever its framing fields say',
+  (status, method) => {
+    expect(response(LENGTH, status, method)).toEqual({ kind: 'none' })
+    expect(response(CHUNKED, status, method)).toEqual({ kind: 'none' })
+    expect(response([], status, method)).toEqual({ kind: 'none' })
+  },
+)
 
 test('responseBodyFraming: an error response to CONNECT has a body', () => {
   expect(response(LENGTH, 407, 'CONNECT')).toEqual({ kind: 'length', bytes: 5 })

@@ -1,4 +1,4 @@
-import { type Fields, isField } from '../../http/fields.ts'
+import { type RawHeaders, isHeader } from '../../http/headers.ts'
 import type { RequestHead, ResponseHead } from '../head/head-parser.ts'
 import { HttpViolation } from '../head/violation.ts'
 
@@ -20,7 +20,7 @@ const UNTIL_CLOSE: BodyFraming = { kind: 'until-close' }
  * body. A CONNECT request that declares a body is rejected (RFC 9110 §9.3.6).
  */
 export function requestBodyFraming(head: RequestHead): BodyFraming | HttpViolation {
-  const framing = announcedFraming(head.fields, head.minorVersion)
+  const framing = parseDeclaredFraming(head.headers, head.minorVersion)
   if (framing === undefined) return NONE
   if (framing instanceof HttpViolation) return framing
   return head.method === 'CONNECT' ? new HttpViolation('connect-body') : framing
@@ -38,7 +38,7 @@ export function responseBodyFraming(
   requestMethod: string,
 ): BodyFraming | HttpViolation {
   // Transfer-Encoding is honoured even in HTTP/1.0, but the connection is then not reused (§6.1).
-  const framing = announcedFraming(head.fields, 1) ?? UNTIL_CLOSE
+  const framing = parseDeclaredFraming(head.headers, 1) ?? UNTIL_CLOSE
   if (framing instanceof HttpViolation) return framing
   return hasNoBody(head.status, requestMethod) ? NONE : framing
 }
@@ -53,29 +53,29 @@ function hasNoBody(status: number, requestMethod: string): boolean {
  * Returns the framing that the fields declare. Duplicate fields are rejected, because both would be
  * forwarded. ResponseReader merges identical Content-Length fields first (RFC 9110 §8.6).
  */
-function announcedFraming(
-  fields: Fields,
+function parseDeclaredFraming(
+  fields: RawHeaders,
   minorVersion: 0 | 1,
 ): BodyFraming | HttpViolation | undefined {
-  let lengths = 0
+  let lengthCount = 0
   let length = ''
-  let codings = 0
+  let codingCount = 0
   let coding = ''
   for (let i = 0; i < fields.length; i += 2) {
     const name = fields[i] as string
-    if (name.length === 14 && isField(name, 'content-length')) {
-      lengths += 1
+    if (name.length === 14 && isHeader(name, 'content-length')) {
+      lengthCount += 1
       length = fields[i + 1] as string
-    } else if (name.length === 17 && isField(name, 'transfer-encoding')) {
-      codings += 1
+    } else if (name.length === 17 && isHeader(name, 'transfer-encoding')) {
+      codingCount += 1
       coding = fields[i + 1] as string
     }
   }
-  if (lengths > 0 && codings > 0) return new HttpViolation('two-framings')
-  if (lengths > 1) return new HttpViolation('bad-content-length')
-  if (lengths > 0) return parseContentLength(length)
-  if (codings > 1) return new HttpViolation('bad-transfer-encoding')
-  return codings > 0 ? parseTransferEncoding(coding, minorVersion) : undefined
+  if (lengthCount > 0 && codingCount > 0) return new HttpViolation('two-framings')
+  if (lengthCount > 1) return new HttpViolation('bad-content-length')
+  if (lengthCount > 0) return parseContentLength(length)
+  if (codingCount > 1) return new HttpViolation('bad-transfer-encoding')
+  return codingCount > 0 ? parseTransferEncoding(coding, minorVersion) : undefined
 }
 
 /** Accepts digits only: no sign, no list, no empty value, and no number beyond 2^53 - 1. */

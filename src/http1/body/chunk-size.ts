@@ -23,7 +23,7 @@ export function parseChunkSize(line: string): number | HttpViolation {
 }
 
 /** Strips whitespace after the size in a chunk size line, which is invalid but unambiguous. */
-export function withoutPadding(line: string): string {
+export function stripSizePadding(line: string): string {
   const last = line.charCodeAt(line.length - 1)
   if (last !== SP && last !== HTAB && !line.includes(';')) return line
   return line.replace(/^([0-9A-Fa-f]+)[ \t]+(?=;|$)/, '$1')

@@ -1,6 +1,6 @@
 import { assert } from '../../std/assert.ts'
 import { formatFieldLines } from '../head/field-lines.ts'
-import type { Fields } from '../../http/fields.ts'
+import type { RawHeaders } from '../../http/headers.ts'
 
 /**
  * Chunked encoding (RFC 9112 §7.1) is written around the data, so the data is never copied:
@@ -11,12 +11,12 @@ import type { Fields } from '../../http/fields.ts'
 export const CHUNK_TAIL = '\r\n'
 
 /** Formats the size line that precedes a chunk's data. A size of 0 would terminate the body. */
-export function chunkLead(byteLength: number): string {
+export function formatChunkSize(byteLength: number): string {
   assert(Number.isSafeInteger(byteLength) && byteLength > 0, 'a chunk must not be empty')
   return `${byteLength.toString(16)}\r\n`
 }
 
 /** Formats the terminating zero-length chunk, followed by the trailers. */
-export function lastChunk(trailers: Readonly<Fields>): string {
+export function formatLastChunk(trailers: Readonly<RawHeaders>): string {
   return `0\r\n${formatFieldLines(trailers)}\r\n`
 }

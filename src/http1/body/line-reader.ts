@@ -1,6 +1,6 @@
 import { CR, LF } from '../../http/characters.ts'
 import type { DecodeLatin1 } from '../head/head-reader.ts'
-import { HeldBytes } from '../head/held-bytes.ts'
+import { GrowableBuffer } from '../head/growable-buffer.ts'
 
 export type LineProgress =
   | { readonly kind: 'more' }
@@ -16,7 +16,7 @@ const BARE_LINE_FEED: LineProgress = { kind: 'bare-line-feed' }
 /** Reads the framing lines of a chunked body, returning each one as soon as its LF arrives. */
 export class LineReader {
   private readonly decodeLatin1: DecodeLatin1
-  private readonly held = new HeldBytes()
+  private readonly pending = new GrowableBuffer()
 
   constructor(decodeLatin1: DecodeLatin1) {
     this.decodeLatin1 = decodeLatin1
@@ -27,23 +27,24 @@ export class LineReader {
    * means that the rest of the chunk was consumed.
    */
   read(chunk: Uint8Array, start: number, bytesMax: number): LineProgress {
-    const limit = start + bytesMax + 2 - this.held.length
+    const limit = start + bytesMax + 2 - this.pending.length
     const lineFeed = findLineFeed(chunk, start, Math.min(chunk.length, limit))
     if (lineFeed === -1) {
       if (chunk.length >= limit) return TOO_LONG
-      this.held.append(chunk, start, chunk.length)
+      this.pending.append(chunk, start, chunk.length)
       return MORE
     }
-    const before = lineFeed > start ? chunk[lineFeed - 1] : this.held.buffer[this.held.length - 1]
-    if (before !== CR) return BARE_LINE_FEED
-    return { kind: 'line', text: this.take(chunk, start, lineFeed + 1), end: lineFeed + 1 }
+    const previousByte =
+      lineFeed > start ? chunk[lineFeed - 1] : this.pending.buffer[this.pending.length - 1]
+    if (previousByte !== CR) return BARE_LINE_FEED
+    return { kind: 'line', text: this.decodeLine(chunk, start, lineFeed + 1), end: lineFeed + 1 }
   }
 
-  private take(chunk: Uint8Array, start: number, end: number): string {
-    if (this.held.length === 0) return this.decodeLatin1(chunk, start, end - 2)
-    this.held.append(chunk, start, end)
-    const text = this.decodeLatin1(this.held.buffer, 0, this.held.length - 2)
-    this.held.clear()
+  private decodeLine(chunk: Uint8Array, start: number, end: number): string {
+    if (this.pending.length === 0) return this.decodeLatin1(chunk, start, end - 2)
+    this.pending.append(chunk, start, end)
+    const text = this.decodeLatin1(this.pending.buffer, 0, this.pending.length - 2)
+    this.pending.clear()
     return text
   }
 }

@@ -4,7 +4,7 @@ const CRLF_BYTES = 2
 const DIGITS_MAX = 2
 
 /** The concatenated data of several chunks, and the index after the last one. */
-export interface JoinedChunks {
+export interface CoalescedChunks {
   readonly data: Uint8Array
   readonly end: number
 }
@@ -15,25 +15,25 @@ export interface JoinedChunks {
  * a write on every later hop. Anything else ends the run and is left to the decoder, which also
  * detects malformed input.
  */
-export function joinSmallChunks(bytes: Uint8Array, start: number): JoinedChunks | undefined {
+export function coalesceSmallChunks(bytes: Uint8Array, start: number): CoalescedChunks | undefined {
   let end = start
   let length = 0
-  for (let size = sizeAt(bytes, end); size > 0; size = sizeAt(bytes, end)) {
+  for (let size = smallChunkSizeAt(bytes, end); size > 0; size = smallChunkSizeAt(bytes, end)) {
     length += size
     end = dataStart(bytes, end) + size + CRLF_BYTES
   }
   if (length === 0) return undefined
   const data = new Uint8Array(length)
   for (let at = start, to = 0; at < end; at += CRLF_BYTES) {
-    const until = to + sizeAt(bytes, at)
+    const copyEnd = to + smallChunkSizeAt(bytes, at)
     at = dataStart(bytes, at)
-    while (to < until) data[to++] = bytes[at++] as number
+    while (to < copyEnd) data[to++] = bytes[at++] as number
   }
   return { data, end }
 }
 
 /** Returns the size of the complete small chunk at `start`, or 0 if there is none. */
-function sizeAt(bytes: Uint8Array, start: number): number {
+function smallChunkSizeAt(bytes: Uint8Array, start: number): number {
   let size = 0
   let at = start
   for (; at < start + DIGITS_MAX && bytes[at] !== CR; at++) {

@@ -1,6 +1,6 @@
 import { parseFieldLines } from '../head/field-lines.ts'
-import type { Fields } from '../../http/fields.ts'
-import { CONNECTION_FIELDS } from '../../http/hop-by-hop.ts'
+import type { RawHeaders } from '../../http/headers.ts'
+import { CONNECTION_HEADERS } from '../../http/hop-by-hop.ts'
 import { HttpViolation } from '../head/violation.ts'
 
 /**
@@ -9,8 +9,8 @@ import { HttpViolation } from '../head/violation.ts'
  * the head could otherwise act on them (RFC 9110 §6.5.1). The list comes from Go's httpguts, plus
  * cookies (RFC 7230 §4.1.2).
  */
-const HEAD_ONLY: ReadonlySet<string> = new Set([
-  ...CONNECTION_FIELDS,
+const FORBIDDEN_TRAILERS: ReadonlySet<string> = new Set([
+  ...CONNECTION_HEADERS,
   'authorization',
   'cache-control',
   'content-encoding',
@@ -33,21 +33,21 @@ const HEAD_ONLY: ReadonlySet<string> = new Set([
 ])
 
 /** Whether a field is allowed in trailers. Conditional request fields (`If-…`) are not. */
-export function mayTrail(lowerName: string): boolean {
-  return !HEAD_ONLY.has(lowerName) && !lowerName.startsWith('if-')
+export function isAllowedTrailer(lowerName: string): boolean {
+  return !FORBIDDEN_TRAILERS.has(lowerName) && !lowerName.startsWith('if-')
 }
 
 /**
  * Parses a trailer section (RFC 9112 §7.1.2), dropping fields that are forbidden in trailers so
  * that no recipient acts on them.
  */
-export function parseTrailers(text: string): Fields | HttpViolation {
+export function parseTrailers(text: string): RawHeaders | HttpViolation {
   const trailers = parseFieldLines(text, 0)
   if (trailers instanceof HttpViolation || trailers.length === 0) return trailers
-  const kept: Fields = []
+  const kept: RawHeaders = []
   for (let i = 0; i < trailers.length; i += 2) {
     const name = trailers[i] as string
-    if (mayTrail(name.toLowerCase())) kept.push(name, trailers[i + 1] as string)
+    if (isAllowedTrailer(name.toLowerCase())) kept.push(name, trailers[i + 1] as string)
   }
   return kept
 }

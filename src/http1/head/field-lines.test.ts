@@ -39,9 +39,9 @@ test('ReceivedLines: only new fields are formatted', () => {
 })
 
 test('ReceivedLines: a field mutated in place is reformatted and revalidated', () => {
-  const { fields, lines } = parse('a: 123\r\n')
-  fields[1] = '456'
-  expect(formatFieldLines(fields, lines)).toBe('a: 456\r\n')
-  fields[1] = '\r\nb'
-  expect(() => formatFieldLines(fields, lines)).toThrow('control characters')
+  const { headers, lines } = parse('a: 123\r\n')
+  headers[1] = '456'
+  expect(formatFieldLines(headers, lines)).toBe('a: 456\r\n')
+  headers[1] = '\r\nb'
+  expect(() => formatFieldLines(headers, lines)).toThrow('control characters')
 })

@@ -1,7 +1,13 @@
 import { assert } from '../../std/assert.ts'
 import { COLON, CR, isToken, LF, SP, TEXT, TOKEN } from '../../http/characters.ts'
-import { isAllOfClass, isBlank, skipBlanks, skipClass, trimBlanks } from '../../http/characters.ts'
-import type { Fields } from '../../http/fields.ts'
+import {
+  isAllInClass,
+  isWhitespace,
+  skipWhitespace,
+  skipClass,
+  findTrimmedEnd,
+} from '../../http/characters.ts'
+import type { RawHeaders } from '../../http/headers.ts'
 import { HttpViolation } from './violation.ts'
 
 /**
@@ -24,17 +30,17 @@ export function parseFieldLines(
   text: string,
   from: number,
   fieldsMax = FIELDS_MAX,
-): Fields | HttpViolation {
-  const fields: Fields = []
+): RawHeaders | HttpViolation {
+  const fields: RawHeaders = []
   let at = from
   while (at < text.length) {
     if (fields.length === 2 * fieldsMax) return new HttpViolation('too-many-fields')
     const nameEnd = skipClass(text, at, TOKEN)
-    if (nameEnd === at || text.charCodeAt(nameEnd) !== COLON) return badName(text, at)
-    const start = skipBlanks(text, nameEnd + 1)
+    if (nameEnd === at || text.charCodeAt(nameEnd) !== COLON) return nameViolation(text, at)
+    const start = skipWhitespace(text, nameEnd + 1)
     const lineEnd = skipClass(text, start, TEXT)
-    if (!isLineEnd(text, lineEnd)) return badCharacter(text, lineEnd)
-    fields.push(text.slice(at, nameEnd), text.slice(start, trimBlanks(text, start, lineEnd)))
+    if (!isLineEnd(text, lineEnd)) return characterViolation(text, lineEnd)
+    fields.push(text.slice(at, nameEnd), text.slice(start, findTrimmedEnd(text, start, lineEnd)))
     at = lineEnd + 2
   }
   return fields
@@ -44,7 +50,7 @@ export function parseFieldLines(
  * Serializes fields as header lines. A name or value that could inject a line break fails an
  * assertion, since fields from peers were already validated when they were parsed.
  */
-export function formatFieldLines(fields: Readonly<Fields>, received?: ReceivedLines): string {
+export function formatFieldLines(fields: Readonly<RawHeaders>, received?: ReceivedLines): string {
   if (received !== undefined) return received.format(fields)
   let text = ''
   for (let i = 0; i < fields.length; i += 2) {
@@ -55,15 +61,15 @@ export function formatFieldLines(fields: Readonly<Fields>, received?: ReceivedLi
 
 function formatLine(name: string, value: string): string {
   assert(isToken(name), 'a field name must be a token')
-  assert(isAllOfClass(value, TEXT), 'a field value must not contain control characters')
+  assert(isAllInClass(value, TEXT), 'a field value must not contain control characters')
   return `${name}: ${value}\r\n`
 }
 
 /** How many consecutive received fields the lookup skips when searching for the next match. */
-const DROPPED_MAX = 2
+const LOOKAHEAD_FIELDS_MAX = 2
 
 /** Fixed overhead of a field line: colon, space and CRLF. */
-const LINE_BYTES = 4
+const LINE_OVERHEAD_BYTES = 4
 
 /**
  * The raw, already validated field lines of a received head. A proxy forwards most lines unchanged,
@@ -80,9 +86,9 @@ export class ReceivedLines {
   private readonly text: string
   private readonly start: number
   /** A private copy, so that mutating the head's headers cannot cause a stale line to be sent. */
-  private readonly fields: Readonly<Fields>
+  private readonly fields: Readonly<RawHeaders>
 
-  private constructor(text: string, start: number, fields: Readonly<Fields>) {
+  private constructor(text: string, start: number, fields: Readonly<RawHeaders>) {
     this.text = text
     this.start = start
     this.fields = fields.slice()
@@ -92,7 +98,7 @@ export class ReceivedLines {
    * Wraps `fields`, which were parsed from `start` to the end of `text`. Returns undefined unless
    * every line is exactly `name: value` plus CRLF, so unusual whitespace is never forwarded.
    */
-  static of(text: string, start: number, fields: Readonly<Fields>): ReceivedLines | undefined {
+  static of(text: string, start: number, fields: Readonly<RawHeaders>): ReceivedLines | undefined {
     let at = start
     for (let i = 0; i < fields.length; i += 2) {
       if (text.charCodeAt(at + (fields[i] as string).length + 1) !== SP) return undefined
@@ -103,7 +109,7 @@ export class ReceivedLines {
   }
 
   /** Serializes `fields`, reusing received lines where possible and validating all others. */
-  format(fields: Readonly<Fields>): string {
+  format(fields: Readonly<RawHeaders>): string {
     let lines = ''
     // [start, end) is the slice being extended; `next` indexes the received field after it.
     let start = this.start
@@ -112,13 +118,13 @@ export class ReceivedLines {
     for (let i = 0; i < fields.length; i += 2) {
       const name = fields[i] as string
       const value = fields[i + 1] as string
-      const found = this.indexOf(name, value, next)
-      if (found !== next) {
+      const matchIndex = this.indexOf(name, value, next)
+      if (matchIndex !== next) {
         lines += this.text.slice(start, end)
-        for (; next < found; next += 2) end += lineBytes(this.fields, next)
+        for (; next < matchIndex; next += 2) end += lineBytes(this.fields, next)
         start = end
       }
-      if (found === -1) {
+      if (matchIndex === -1) {
         lines += formatLine(name, value)
       } else {
         end += lineBytes(fields, i)
@@ -130,7 +136,7 @@ export class ReceivedLines {
 
   private indexOf(name: string, value: string, from: number): number {
     const { fields } = this
-    const last = Math.min(fields.length - 2, from + 2 * DROPPED_MAX)
+    const last = Math.min(fields.length - 2, from + 2 * LOOKAHEAD_FIELDS_MAX)
     for (let i = from; i <= last; i += 2) {
       if (fields[i] === name && fields[i + 1] === value) return i
     }
@@ -138,8 +144,10 @@ export class ReceivedLines {
   }
 }
 
-function lineBytes(fields: Readonly<Fields>, index: number): number {
-  return (fields[index] as string).length + (fields[index + 1] as string).length + LINE_BYTES
+function lineBytes(fields: Readonly<RawHeaders>, index: number): number {
+  return (
+    (fields[index] as string).length + (fields[index + 1] as string).length + LINE_OVERHEAD_BYTES
+  )
 }
 
 /** Whether a line ends at `at`: at a CRLF or at the end of the section. */
@@ -149,10 +157,12 @@ export function isLineEnd(text: string, at: number): boolean {
 }
 
 /** Returns the violation for the forbidden character at index `at`. */
-export function badCharacter(text: string, at: number): HttpViolation {
+export function characterViolation(text: string, at: number): HttpViolation {
   return new HttpViolation(text.charCodeAt(at) === LF ? 'bare-line-feed' : 'control-character')
 }
 
-function badName(text: string, lineStart: number): HttpViolation {
-  return new HttpViolation(isBlank(text.charCodeAt(lineStart)) ? 'folded-line' : 'bad-field-name')
+function nameViolation(text: string, lineStart: number): HttpViolation {
+  return new HttpViolation(
+    isWhitespace(text.charCodeAt(lineStart)) ? 'folded-line' : 'bad-field-name',
+  )
 }

@@ -23,14 +23,14 @@ const requestArb = fc.record({
     .string({ unit: latin1([...range(0x21, 0x7e), ...range(0x80, 0xff)]), maxLength: 20 })
     .map((path) => `/${path}`),
   minorVersion: minorVersionArb,
-  fields: fieldsArb.map((fields) => ['Host', 'a', ...fields]),
+  headers: fieldsArb.map((fields) => ['Host', 'a', ...fields]),
 })
 
 const responseArb = fc.record({
   status: fc.integer({ min: 100, max: 999 }),
   reason: fc.string({ unit: latin1([9, ...range(0x20, 0x7e), ...range(0x80, 0xff)]) }),
   minorVersion: minorVersionArb,
-  fields: fieldsArb,
+  headers: fieldsArb,
 })
 
 test('parseRequestHead: parses a serialized head, with or without the final CRLF', () => {
@@ -141,7 +141,7 @@ test.each([
   expect(parseResponseHead(`${line}\r\nA: b\r\n`)).toMatchObject({
     status,
     reason,
-    fields: ['A', 'b'],
+    headers: ['A', 'b'],
   })
 })
 
@@ -184,7 +184,7 @@ test.each([
 
 test('parseResponseHead: trims whitespace around a value but not inside it', () => {
   const head = parseResponseHead('HTTP/1.1 200 OK\r\nA:\t b \t c\t \r\nB:\r\nC: \t \r\n')
-  expect(head).toMatchObject({ fields: ['A', 'b \t c', 'B', '', 'C', ''] })
+  expect(head).toMatchObject({ headers: ['A', 'b \t c', 'B', '', 'C', ''] })
 })
 
 test('parseRequestHead: requires exactly one Host; HTTP/1.0 may have none', () => {
@@ -215,5 +215,5 @@ test('head parsers: limit the number of fields', () => {
 
 test('parseResponseHead: accepts a field called __proto__', () => {
   const head = parseResponseHead('HTTP/1.1 200 OK\r\n__proto__: x\r\n')
-  expect(head).toMatchObject({ fields: ['__proto__', 'x'] })
+  expect(head).toMatchObject({ headers: ['__proto__', 'x'] })
 })

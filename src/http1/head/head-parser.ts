@@ -1,12 +1,12 @@
 import { SP, TARGET, TEXT, TOKEN, skipClass } from '../../http/characters.ts'
 import {
-  badCharacter,
+  characterViolation,
   isLineEnd,
   parseFieldLines,
   ReceivedLines,
   RESPONSE_FIELDS_MAX,
 } from './field-lines.ts'
-import { type Fields, fieldCount } from '../../http/fields.ts'
+import { type RawHeaders, headerCount } from '../../http/headers.ts'
 import { HttpViolation } from './violation.ts'
 
 export interface RequestHead {
@@ -14,7 +14,7 @@ export interface RequestHead {
   /** As received: origin-form, absolute-form, authority-form (CONNECT) or `*` (OPTIONS). */
   target: string
   minorVersion: 0 | 1
-  fields: Fields
+  headers: RawHeaders
   /** The raw header lines of a parsed head, which make serializing it again cheaper. */
   lines?: ReceivedLines | undefined
 }
@@ -25,7 +25,7 @@ export interface ResponseHead {
   /** The reason phrase, which is often empty and carries no meaning. */
   reason: string
   minorVersion: 0 | 1
-  fields: Fields
+  headers: RawHeaders
   /** The raw header lines of a parsed head, which make serializing it again cheaper. */
   lines?: ReceivedLines | undefined
 }
@@ -41,9 +41,9 @@ const VERSION_LENGTH = 'HTTP/1.1'.length
 export function parseRequestHead(text: string): RequestHead | HttpViolation {
   const head = parseRequestLines(text)
   if (head instanceof HttpViolation) return head
-  const { method, target, minorVersion, fields } = head
-  if (!isTargetForm(method, target)) return new HttpViolation('bad-request-line')
-  return hasProperHost(fields, minorVersion) ? head : new HttpViolation('bad-host')
+  const { method, target, minorVersion, headers } = head
+  if (!isValidTargetForm(method, target)) return new HttpViolation('bad-request-line')
+  return hasValidHostCount(headers, minorVersion) ? head : new HttpViolation('bad-host')
 }
 
 /** Parses a request head without validating the target form or Host. The caller must check both. */
@@ -51,8 +51,8 @@ export function parseRequestLines(text: string): RequestHead | HttpViolation {
   const methodEnd = skipClass(text, 0, TOKEN)
   const targetStart = methodEnd + 1
   const targetEnd = skipClass(text, targetStart, TARGET)
-  const spaced = text.charCodeAt(methodEnd) === SP && text.charCodeAt(targetEnd) === SP
-  if (!spaced || methodEnd === 0 || targetEnd === targetStart) {
+  const hasSeparators = text.charCodeAt(methodEnd) === SP && text.charCodeAt(targetEnd) === SP
+  if (!hasSeparators || methodEnd === 0 || targetEnd === targetStart) {
     return new HttpViolation('bad-request-line')
   }
   const lineEnd = targetEnd + 1 + VERSION_LENGTH
@@ -60,12 +60,12 @@ export function parseRequestLines(text: string): RequestHead | HttpViolation {
   if (minorVersion === undefined) return new HttpViolation('bad-version')
   if (!isLineEnd(text, lineEnd)) return new HttpViolation('bad-request-line')
 
-  const fields = parseFieldLines(text, lineEnd + 2)
-  if (fields instanceof HttpViolation) return fields
+  const headers = parseFieldLines(text, lineEnd + 2)
+  if (headers instanceof HttpViolation) return headers
   const method = text.slice(0, methodEnd)
   const target = text.slice(targetStart, targetEnd)
-  const lines = ReceivedLines.of(text, lineEnd + 2, fields)
-  return { method, target, minorVersion, fields, lines }
+  const lines = ReceivedLines.of(text, lineEnd + 2, headers)
+  return { method, target, minorVersion, headers, lines }
 }
 
 /**
@@ -84,11 +84,11 @@ export function parseResponseHead(text: string): ResponseHead | HttpViolation {
     return new HttpViolation('bad-status-line')
   }
   const lineEnd = skipClass(text, statusEnd, TEXT)
-  if (!isLineEnd(text, lineEnd)) return badCharacter(text, lineEnd)
-  const fields = parseFieldLines(text, lineEnd + 2, RESPONSE_FIELDS_MAX)
-  if (fields instanceof HttpViolation) return fields
-  const lines = ReceivedLines.of(text, lineEnd + 2, fields)
-  return { status, reason: text.slice(statusEnd + 1, lineEnd), minorVersion, fields, lines }
+  if (!isLineEnd(text, lineEnd)) return characterViolation(text, lineEnd)
+  const headers = parseFieldLines(text, lineEnd + 2, RESPONSE_FIELDS_MAX)
+  if (headers instanceof HttpViolation) return headers
+  const lines = ReceivedLines.of(text, lineEnd + 2, headers)
+  return { status, reason: text.slice(statusEnd + 1, lineEnd), minorVersion, headers, lines }
 }
 
 /**
@@ -108,7 +108,7 @@ function parseStatus(text: string, at: number): number | undefined {
 }
 
 /** Whether the target is in a form that RFC 9112 §3.2 allows for the method. */
-function isTargetForm(method: string, target: string): boolean {
+function isValidTargetForm(method: string, target: string): boolean {
   if (method === 'CONNECT') return /^[^/?#@]+:\d+$/.test(target)
   if (target.startsWith('/')) return true
   if (target === '*') return method === 'OPTIONS'
@@ -119,7 +119,7 @@ function isTargetForm(method: string, target: string): boolean {
  * Requires exactly one Host, which HTTP/1.0 may omit (RFC 9112 §3.2). Its value is validated during
  * routing.
  */
-function hasProperHost(fields: Fields, minorVersion: 0 | 1): boolean {
-  const count = fieldCount(fields, 'host')
+function hasValidHostCount(headers: RawHeaders, minorVersion: 0 | 1): boolean {
+  const count = headerCount(headers, 'host')
   return count === 1 || (count === 0 && minorVersion === 0)
 }

@@ -1,6 +1,6 @@
 import { assert } from '../../std/assert.ts'
 import { CR, LF } from '../../http/characters.ts'
-import { HeldBytes } from './held-bytes.ts'
+import { GrowableBuffer } from './growable-buffer.ts'
 import { HttpViolation } from './violation.ts'
 
 /** Decodes bytes as latin1, one character per byte. Callers inject Buffer's native decoder. */
@@ -29,8 +29,8 @@ const MORE: HeadProgress = { kind: 'more' }
 export class HeadReader {
   private readonly headBytesMax: number
   private readonly decodeLatin1: DecodeLatin1
-  private readonly held = new HeldBytes()
-  private readonly takesBareLineFeeds: boolean
+  private readonly pending = new GrowableBuffer()
+  private readonly allowsBareLineFeeds: boolean
   private ended = false
   /** Whether any head so far contained a bare LF. */
   hadBareLineFeed = false
@@ -40,62 +40,63 @@ export class HeadReader {
    * with a bare LF and are returned unmodified. The returned text may then extend past the end of
    * the head, which is its first empty line.
    */
-  constructor(headBytesMax: number, decodeLatin1: DecodeLatin1, takesBareLineFeeds = false) {
-    this.takesBareLineFeeds = takesBareLineFeeds
+  constructor(headBytesMax: number, decodeLatin1: DecodeLatin1, allowsBareLineFeeds = false) {
+    this.allowsBareLineFeeds = allowsBareLineFeeds
     this.headBytesMax = headBytesMax
     this.decodeLatin1 = decodeLatin1
   }
 
   push(chunk: Uint8Array): HeadProgress {
     assert(!this.ended, 'reset() must be called before reading another head')
-    const heldBefore = this.held.length
-    if (heldBefore === 0) {
+    const previousLength = this.pending.length
+    if (previousLength === 0) {
       const end = findHeadEnd(chunk, 0, Math.min(chunk.length, this.headBytesMax))
-      if (end !== -1) return this.head(chunk, end - 2, chunk.subarray(end))
+      if (end !== -1) return this.completeHead(chunk, end - 2, chunk.subarray(end))
     }
-    this.held.append(chunk, 0, Math.min(chunk.length, this.headBytesMax - heldBefore))
+    this.pending.append(chunk, 0, Math.min(chunk.length, this.headBytesMax - previousLength))
     // The empty line may begin in the last three bytes of the previous chunk.
-    const from = Math.max(0, heldBefore - 3)
-    const end = findHeadEnd(this.held.buffer, from, this.held.length)
-    if (end !== -1) return this.head(this.held.buffer, end - 2, chunk.subarray(end - heldBefore))
-    return this.unfinished(chunk, heldBefore)
+    const from = Math.max(0, previousLength - 3)
+    const end = findHeadEnd(this.pending.buffer, from, this.pending.length)
+    if (end !== -1)
+      return this.completeHead(this.pending.buffer, end - 2, chunk.subarray(end - previousLength))
+    return this.handleIncomplete(chunk, previousLength)
   }
 
   /** Prepares for the next head, for example after a 1xx response. */
   reset(): void {
-    this.held.clear()
+    this.pending.clear()
     this.ended = false
   }
 
   /** `end` is the index at which the empty line begins. */
-  private head(bytes: Uint8Array, end: number, rest: Uint8Array): HeadProgress {
+  private completeHead(bytes: Uint8Array, end: number, rest: Uint8Array): HeadProgress {
     const text = this.decodeLatin1(bytes, 0, end)
     this.ended = true
-    this.held.clear()
+    this.pending.clear()
     return { kind: 'head', text, rest }
   }
 
-  private unfinished(chunk: Uint8Array, heldBefore: number): HeadProgress {
-    const { buffer, length } = this.held
-    if (this.takesBareLineFeeds) {
+  private handleIncomplete(chunk: Uint8Array, previousLength: number): HeadProgress {
+    const { buffer, length } = this.pending
+    if (this.allowsBareLineFeeds) {
       // The terminator may begin in the last two bytes of the previous chunk.
-      const last = findLastLineFeed(buffer.subarray(0, length), Math.max(0, heldBefore - 2))
+      const last = findLastLineFeed(buffer.subarray(0, length), Math.max(0, previousLength - 2))
       if (last !== -1) {
         this.hadBareLineFeed = true
         const end = last + (buffer[last + 1] === CR ? 3 : 2)
-        return this.head(buffer, last + 1, chunk.subarray(end - heldBefore))
+        return this.completeHead(buffer, last + 1, chunk.subarray(end - previousLength))
       }
-    } else if (hasBareLineFeed(buffer.subarray(0, length), heldBefore)) {
+    } else if (hasBareLineFeed(buffer.subarray(0, length), previousLength)) {
       // Reject now, or a peer that uses bare LFs would hang until it times out.
-      return this.refuse(new HttpViolation('bare-line-feed'))
+      return this.reject(new HttpViolation('bare-line-feed'))
     }
-    if (this.held.length < this.headBytesMax) return MORE
-    return this.refuse(new HttpViolation('head-too-large'))
+    if (this.pending.length < this.headBytesMax) return MORE
+    return this.reject(new HttpViolation('head-too-large'))
   }
 
-  private refuse(violation: HttpViolation): HeadProgress {
+  private reject(violation: HttpViolation): HeadProgress {
     this.ended = true
-    this.held.clear()
+    this.pending.clear()
     return { kind: 'violation', violation }
   }
 }

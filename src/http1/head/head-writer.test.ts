@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
-import { chunkLead, lastChunk } from '../body/chunked-encoder.ts'
+import { formatChunkSize, formatLastChunk } from '../body/chunked-encoder.ts'
 import { formatRequestHead, formatResponseHead } from './head-writer.ts'
 
-const REQUEST = { method: 'GET', target: '/', minorVersion: 1, fields: ['Host', 'a'] } as const
-const RESPONSE = { status: 200, reason: '', minorVersion: 1, fields: ['A', ''] } as const
+const REQUEST = { method: 'GET', target: '/', minorVersion: 1, headers: ['Host', 'a'] } as const
+const RESPONSE = { status: 200, reason: '', minorVersion: 1, headers: ['A', ''] } as const
 
-const request = (part: object) => formatRequestHead({ ...REQUEST, fields: ['Host', 'a'], ...part })
-const response = (part: object) => formatResponseHead({ ...RESPONSE, fields: ['A', ''], ...part })
+const request = (part: object) => formatRequestHead({ ...REQUEST, headers: ['Host', 'a'], ...part })
+const response = (part: object) => formatResponseHead({ ...RESPONSE, headers: ['A', ''], ...part })
 
 test('head writers: serialize a head, including the terminating empty line', () => {
   expect(request({})).toBe('GET / HTTP/1.1\r\nHost: a\r\n\r\n')
@@ -23,7 +23,7 @@ test.each(['a\r\nb', 'a\nb', 'a\rb', 'a\0b', '\x7f', '\u010a', '\u{1f600}'])(
     expect(() => request({ fields: [bad, 'a'] })).toThrow('name')
     expect(() => request({ fields: ['a', bad] })).toThrow('value')
     expect(() => response({ reason: bad })).toThrow('reason')
-    expect(() => lastChunk(['a', bad])).toThrow('value')
+    expect(() => formatLastChunk(['a', bad])).toThrow('value')
   },
 )
 
@@ -35,20 +35,17 @@ test('formatRequestHead: throws on an empty or malformed method, target or heade
   expect(() => request({ target: '/ b' })).toThrow('target')
 })
 
-test.each([99, 1_000, 200.5, Number.NaN])(
-  'formatResponseHead: throws on status %d',
-  (status) => {
-    expect(() => response({ status })).toThrow('status')
-  },
-)
+test.each([99, 1_000, 200.5, Number.NaN])('formatResponseHead: throws on status %d', (status) => {
+  expect(() => response({ status })).toThrow('status')
+})
 
 test('chunked encoder: writes the size before a chunk and the trailers after the last one', () => {
-  expect(chunkLead(31)).toBe('1f\r\n')
-  expect(lastChunk([])).toBe('0\r\n\r\n')
-  expect(lastChunk(['X-Sum', '1'])).toBe('0\r\nX-Sum: 1\r\n\r\n')
+  expect(formatChunkSize(31)).toBe('1f\r\n')
+  expect(formatLastChunk([])).toBe('0\r\n\r\n')
+  expect(formatLastChunk(['X-Sum', '1'])).toBe('0\r\nX-Sum: 1\r\n\r\n')
 })
 
 test('formatChunkSize: throws on an empty chunk, which would terminate the body', () => {
-  expect(() => chunkLead(0)).toThrow('bytes')
-  expect(() => chunkLead(1.5)).toThrow('bytes')
+  expect(() => formatChunkSize(0)).toThrow('bytes')
+  expect(() => formatChunkSize(1.5)).toThrow('bytes')
 })

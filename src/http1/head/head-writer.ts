@@ -1,5 +1,5 @@
 import { assert } from '../../std/assert.ts'
-import { TARGET, TEXT, isAllOfClass, isToken } from '../../http/characters.ts'
+import { TARGET, TEXT, isAllInClass, isToken } from '../../http/characters.ts'
 import { formatFieldLines } from './field-lines.ts'
 import type { RequestHead, ResponseHead } from './head-parser.ts'
 
@@ -9,10 +9,13 @@ import type { RequestHead, ResponseHead } from './head-parser.ts'
  * they were parsed.
  */
 export function formatRequestHead(head: Readonly<RequestHead>): string {
-  const { method, target, minorVersion, fields, lines } = head
+  const { method, target, minorVersion, headers, lines } = head
   assert(isToken(method), 'the method must be a token')
-  assert(target !== '' && isAllOfClass(target, TARGET), 'the target must not be empty or contain whitespace or control characters')
-  return `${method} ${target} HTTP/1.${minorVersion}\r\n${formatFieldLines(fields, lines)}\r\n`
+  assert(
+    target !== '' && isAllInClass(target, TARGET),
+    'the target must not be empty or contain whitespace or control characters',
+  )
+  return `${method} ${target} HTTP/1.${minorVersion}\r\n${formatFieldLines(headers, lines)}\r\n`
 }
 
 /**
@@ -20,8 +23,11 @@ export function formatRequestHead(head: Readonly<RequestHead>): string {
  * the status code is written even if the reason phrase is empty.
  */
 export function formatResponseHead(head: Readonly<ResponseHead>): string {
-  const { status, reason, minorVersion, fields, lines } = head
-  assert(Number.isInteger(status) && status >= 100 && status <= 999, 'the status must have three digits')
-  assert(isAllOfClass(reason, TEXT), 'the reason phrase must not contain control characters')
-  return `HTTP/1.${minorVersion} ${status} ${reason}\r\n${formatFieldLines(fields, lines)}\r\n`
+  const { status, reason, minorVersion, headers, lines } = head
+  assert(
+    Number.isInteger(status) && status >= 100 && status <= 999,
+    'the status must have three digits',
+  )
+  assert(isAllInClass(reason, TEXT), 'the reason phrase must not contain control characters')
+  return `HTTP/1.${minorVersion} ${status} ${reason}\r\n${formatFieldLines(headers, lines)}\r\n`
 }

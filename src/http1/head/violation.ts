@@ -46,7 +46,8 @@ const VIOLATIONS = {
   },
   'bad-content-length': {
     text: 'the Content-Length is malformed or repeated',
-    meaning: 'RFC 9110 §8.6: a single field, digits only. Identical duplicates are merged only in ' +
+    meaning:
+      'RFC 9110 §8.6: a single field, digits only. Identical duplicates are merged only in ' +
       'responses.',
   },
   'bad-transfer-encoding': {
@@ -83,7 +84,8 @@ const VIOLATIONS = {
   },
   'unasked-switch': {
     text: 'the response switches to a protocol that was not requested',
-    meaning: 'RFC 9110 §15.2.2: a 101 must answer an Upgrade. Other parsers would treat what ' +
+    meaning:
+      'RFC 9110 §15.2.2: a 101 must answer an Upgrade. Other parsers would treat what ' +
       'follows as HTTP.',
   },
 } as const satisfies Record<string, { text: string; meaning: string }>

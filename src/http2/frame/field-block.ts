@@ -8,7 +8,7 @@ const BYTES_PER_FRAME = 1_024
  * A block this many times over `bytesMax` (at least 256 KiB) is treated as an attack. Browsers
  * store less than 1 MiB of cookies per site.
  */
-const ENDLESS_FACTOR = 8
+const ABUSIVE_SIZE_FACTOR = 8
 
 /** Reassembles a field block from a HEADERS frame and its CONTINUATION frames (RFC 9113 §4.3). */
 export class FieldBlock {
@@ -31,12 +31,12 @@ export class FieldBlock {
   }
 
   /** Whether the block is too large to be an accident. */
-  get isEndless(): boolean {
-    return this.length > ENDLESS_FACTOR * this.bytesMax
+  get isAbusivelyLarge(): boolean {
+    return this.length > ABUSIVE_SIZE_FACTOR * this.bytesMax
   }
 
   /** Whether the block uses far more frames than its size requires. */
-  get isShredded(): boolean {
+  get isOverFragmented(): boolean {
     return this.frameCount > FREE_FRAMES + this.length / BYTES_PER_FRAME
   }
 

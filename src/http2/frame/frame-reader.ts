@@ -12,28 +12,28 @@ import {
   Violation,
 } from './frame.ts'
 
-interface Shape {
+interface FrameRule {
   readonly name: string
   /** Where the frame may be sent: on a stream, or with stream id 0. */
   readonly scope: 'stream' | 'connection' | 'both'
-  readonly fits: (length: number) => boolean
+  readonly isValidLength: (length: number) => boolean
 }
 
 const PRIORITY_BYTES = 5
 const anyLength = (): boolean => true
 
 /** The constraints for each frame type, indexed by type code (RFC 9113 §6). */
-const SHAPES: readonly Shape[] = [
-  { name: 'DATA', scope: 'stream', fits: anyLength },
-  { name: 'HEADERS', scope: 'stream', fits: anyLength },
-  { name: 'PRIORITY', scope: 'stream', fits: (length) => length === PRIORITY_BYTES },
-  { name: 'RST_STREAM', scope: 'stream', fits: (length) => length === 4 },
-  { name: 'SETTINGS', scope: 'connection', fits: (length) => length % 6 === 0 },
-  { name: 'PUSH_PROMISE', scope: 'stream', fits: anyLength },
-  { name: 'PING', scope: 'connection', fits: (length) => length === 8 },
-  { name: 'GOAWAY', scope: 'connection', fits: (length) => length >= 8 },
-  { name: 'WINDOW_UPDATE', scope: 'both', fits: (length) => length === 4 },
-  { name: 'CONTINUATION', scope: 'stream', fits: anyLength },
+const FRAME_RULES: readonly FrameRule[] = [
+  { name: 'DATA', scope: 'stream', isValidLength: anyLength },
+  { name: 'HEADERS', scope: 'stream', isValidLength: anyLength },
+  { name: 'PRIORITY', scope: 'stream', isValidLength: (length) => length === PRIORITY_BYTES },
+  { name: 'RST_STREAM', scope: 'stream', isValidLength: (length) => length === 4 },
+  { name: 'SETTINGS', scope: 'connection', isValidLength: (length) => length % 6 === 0 },
+  { name: 'PUSH_PROMISE', scope: 'stream', isValidLength: anyLength },
+  { name: 'PING', scope: 'connection', isValidLength: (length) => length === 8 },
+  { name: 'GOAWAY', scope: 'connection', isValidLength: (length) => length >= 8 },
+  { name: 'WINDOW_UPDATE', scope: 'both', isValidLength: (length) => length === 4 },
+  { name: 'CONTINUATION', scope: 'stream', isValidLength: anyLength },
 ]
 
 /**
@@ -51,8 +51,8 @@ export class FrameReader {
   private readonly header = new Uint8Array(HEADER_BYTES)
   private headerAt = 0
   /** The buffer for a payload that spans several pushes, and how much of it has been filled. */
-  private split: Uint8Array | undefined
-  private splitAt = 0
+  private partialPayload: Uint8Array | undefined
+  private partialLength = 0
 
   constructor(expectsPreface: boolean) {
     this.prefaceAt = expectsPreface ? 0 : PREFACE.length
@@ -81,15 +81,15 @@ export class FrameReader {
     while (this.headerAt < HEADER_BYTES && this.at < chunk.length) {
       header[this.headerAt++] = chunk[this.at++] as number
     }
-    if (this.headerAt < HEADER_BYTES) return this.starve()
+    if (this.headerAt < HEADER_BYTES) return this.releaseChunk()
     const length = readUint32(header, 0) >>> 8
     if (length > PAYLOAD_BYTES_MAX) {
       return new Violation(ErrorCode.frameSize, `a frame of ${length} bytes`)
     }
     const payload = this.takePayload(length)
-    if (payload === undefined) return this.starve()
+    if (payload === undefined) return this.releaseChunk()
     this.headerAt = 0
-    return frameOf(header, payload)
+    return parseFrame(header, payload)
   }
 
   /** Returns and releases the bytes that `next` has not consumed. */
@@ -101,52 +101,52 @@ export class FrameReader {
 
   private takePayload(length: number): Uint8Array | undefined {
     if (length === 0) return NO_BYTES
-    const piece = this.chunk.subarray(this.at, this.at + length - this.splitAt)
+    const piece = this.chunk.subarray(this.at, this.at + length - this.partialLength)
     this.at += piece.length
     if (piece.length === length) return piece
     if (piece.length === 0) return undefined
-    const split = (this.split ??= new Uint8Array(length))
-    split.set(piece, this.splitAt)
-    this.splitAt += piece.length
-    if (this.splitAt < length) return undefined
-    this.split = undefined
-    this.splitAt = 0
-    return split
+    const partialPayload = (this.partialPayload ??= new Uint8Array(length))
+    partialPayload.set(piece, this.partialLength)
+    this.partialLength += piece.length
+    if (this.partialLength < length) return undefined
+    this.partialPayload = undefined
+    this.partialLength = 0
+    return partialPayload
   }
 
   /**
    * Releases the consumed chunk, so that an idle connection does not retain its last read buffer.
    */
-  private starve(): undefined {
+  private releaseChunk(): undefined {
     this.push(NO_BYTES)
     return undefined
   }
 }
 
-function frameOf(header: Uint8Array, whole: Uint8Array): Frame | Violation {
+function parseFrame(header: Uint8Array, rawPayload: Uint8Array): Frame | Violation {
   const type = header[3] as number
   const flags = header[4] as number
   const streamId = readUint31(header, 5)
-  const { length } = whole
-  const shape = SHAPES[type]
-  if (shape?.scope === (streamId === 0 ? 'stream' : 'connection')) {
-    return new Violation(ErrorCode.protocol, `${shape.name} on stream ${streamId}`)
+  const { length } = rawPayload
+  const rule = FRAME_RULES[type]
+  if (rule?.scope === (streamId === 0 ? 'stream' : 'connection')) {
+    return new Violation(ErrorCode.protocol, `${rule.name} on stream ${streamId}`)
   }
-  if (shape?.fits(length) === false) {
-    return new Violation(ErrorCode.frameSize, `${shape.name} of ${length} bytes`)
+  if (rule?.isValidLength(length) === false) {
+    return new Violation(ErrorCode.frameSize, `${rule.name} of ${length} bytes`)
   }
   const mayPad = type === FrameType.data || type === FrameType.headers
   const padAt = mayPad && (flags & Flag.padded) !== 0 ? 1 : 0
   const hasPriority =
     type === FrameType.priority || (type === FrameType.headers && (flags & Flag.priority) !== 0)
   const start = padAt + (hasPriority ? PRIORITY_BYTES : 0)
-  if (start === 0) return { type, flags, streamId, length, payload: whole }
+  if (start === 0) return { type, flags, streamId, length, payload: rawPayload }
   if (start > length) return new Violation(ErrorCode.frameSize, 'a frame too short for its flags')
-  const end = length - (padAt === 0 ? 0 : (whole[0] as number))
+  const end = length - (padAt === 0 ? 0 : (rawPayload[0] as number))
   if (end < start) return new Violation(ErrorCode.protocol, 'more padding than payload')
   // Priorities are ignored (§5.3.2), but a self-dependency is invalid (RFC 7540 §5.3.1).
-  if (hasPriority && readUint31(whole, padAt) === streamId) {
+  if (hasPriority && readUint31(rawPayload, padAt) === streamId) {
     return new Violation(ErrorCode.protocol, `stream ${streamId} depends on itself`)
   }
-  return { type, flags, streamId, length, payload: whole.subarray(start, end) }
+  return { type, flags, streamId, length, payload: rawPayload.subarray(start, end) }
 }

@@ -33,7 +33,7 @@ export class FrameWriter {
   }
 
   data(streamId: number, payload: Uint8Array, isLast: boolean): void {
-    this.frame(FrameType.data, isLast ? Flag.endStream : 0, streamId, payload)
+    this.writeFrame(FrameType.data, isLast ? Flag.endStream : 0, streamId, payload)
   }
 
   /** Writes HEADERS, and as many CONTINUATION frames as the block needs. */
@@ -42,42 +42,42 @@ export class FrameWriter {
     let flags: number = isLast ? Flag.endStream : 0
     let rest = block
     while (rest.length > PAYLOAD_BYTES_MAX) {
-      this.frame(type, flags, streamId, rest.subarray(0, PAYLOAD_BYTES_MAX))
+      this.writeFrame(type, flags, streamId, rest.subarray(0, PAYLOAD_BYTES_MAX))
       rest = rest.subarray(PAYLOAD_BYTES_MAX)
       type = FrameType.continuation
       flags = 0
     }
-    this.frame(type, flags | Flag.endHeaders, streamId, rest)
+    this.writeFrame(type, flags | Flag.endHeaders, streamId, rest)
   }
 
   reset(streamId: number, code: number): void {
-    this.frame(FrameType.reset, 0, streamId, this.words(code))
+    this.writeFrame(FrameType.reset, 0, streamId, this.encodeUint32s(code))
   }
 
   settings(payload: Uint8Array): void {
-    this.frame(FrameType.settings, 0, 0, payload)
+    this.writeFrame(FrameType.settings, 0, 0, payload)
   }
 
   settingsAck(): void {
-    this.frame(FrameType.settings, Flag.ack, 0, NO_BYTES)
+    this.writeFrame(FrameType.settings, Flag.ack, 0, NO_BYTES)
   }
 
   /** Takes the payload as two numbers, so that an ACK does not retain the read buffer. */
   ping(high: number, low: number, isAck: boolean): void {
-    this.frame(FrameType.ping, isAck ? Flag.ack : 0, 0, this.words(high, low))
+    this.writeFrame(FrameType.ping, isAck ? Flag.ack : 0, 0, this.encodeUint32s(high, low))
   }
 
   goAway(lastStreamId: number, code: number): void {
-    this.frame(FrameType.goAway, 0, 0, this.words(lastStreamId, code))
+    this.writeFrame(FrameType.goAway, 0, 0, this.encodeUint32s(lastStreamId, code))
   }
 
   windowUpdate(streamId: number, creditBytes: number): void {
-    this.frame(FrameType.windowUpdate, 0, streamId, this.words(creditBytes))
+    this.writeFrame(FrameType.windowUpdate, 0, streamId, this.encodeUint32s(creditBytes))
   }
 
-  private frame(type: number, flags: number, streamId: number, payload: Uint8Array): void {
+  private writeFrame(type: number, flags: number, streamId: number, payload: Uint8Array): void {
     if (type !== FrameType.data) this.controlBytes += FRAME_MEMORY_BYTES + payload.length
-    const header = this.cut(HEADER_BYTES)
+    const header = this.allocate(HEADER_BYTES)
     writeUint32(header, 0, (payload.length << 8) | type)
     header[4] = flags
     writeUint32(header, 5, streamId)
@@ -85,14 +85,14 @@ export class FrameWriter {
     if (payload.length > 0) this.output?.write(payload)
   }
 
-  private words(first: number, second?: number): Uint8Array {
-    const bytes = this.cut(second === undefined ? 4 : 8)
+  private encodeUint32s(first: number, second?: number): Uint8Array {
+    const bytes = this.allocate(second === undefined ? 4 : 8)
     writeUint32(bytes, 0, first)
     if (second !== undefined) writeUint32(bytes, 4, second)
     return bytes
   }
 
-  private cut(byteCount: number): Uint8Array {
+  private allocate(byteCount: number): Uint8Array {
     if (this.slabAt + byteCount > this.slab.length) {
       this.slab = new Uint8Array(SLAB_BYTES)
       this.slabAt = 0

@@ -38,7 +38,7 @@ export interface PeerSettings {
   readonly windowBytes: number
   /** Advisory only: the peer may reject a larger head. */
   readonly headBytesMax: number
-  readonly takesExtendedConnect: boolean
+  readonly allowsExtendedConnect: boolean
 }
 
 export const DEFAULT_SETTINGS: PeerSettings = {
@@ -47,7 +47,7 @@ export const DEFAULT_SETTINGS: PeerSettings = {
   streamsMax: Number.POSITIVE_INFINITY,
   windowBytes: DEFAULT_WINDOW_BYTES,
   headBytesMax: Number.POSITIVE_INFINITY,
-  takesExtendedConnect: false,
+  allowsExtendedConnect: false,
 }
 
 /** Encodes the payload of a SETTINGS frame. */
@@ -61,10 +61,10 @@ export function encodeSettings(settings: readonly (readonly [number, number])[])
 }
 
 /** Returns `before` updated with a SETTINGS frame's payload. Unknown settings are ignored. */
-export function changedSettings(
+export function applySettings(
   before: PeerSettings,
   payload: Uint8Array,
-  isOfServer: boolean,
+  isFromServer: boolean,
 ): PeerSettings | Violation {
   const after = { ...before, lowestTableBytes: before.tableBytes }
   for (let at = 0; at < payload.length; at += SETTING_BYTES) {
@@ -75,28 +75,29 @@ export function changedSettings(
         after.lowestTableBytes = Math.min(value, after.lowestTableBytes)
         break
       case Setting.enablePush:
-        if (value > (isOfServer ? 0 : 1)) return invalid('ENABLE_PUSH', value)
+        if (value > (isFromServer ? 0 : 1)) return invalidSetting('ENABLE_PUSH', value)
         break
       case Setting.maxConcurrentStreams:
         after.streamsMax = value
         break
       case Setting.initialWindowSize:
-        if (value > UINT31_MAX) return invalid('INITIAL_WINDOW_SIZE', value, ErrorCode.flowControl)
+        if (value > UINT31_MAX)
+          return invalidSetting('INITIAL_WINDOW_SIZE', value, ErrorCode.flowControl)
         after.windowBytes = value
         break
       case Setting.maxFrameSize:
         if (value < PAYLOAD_BYTES_MAX || value > FRAME_SIZE_MAX) {
-          return invalid('MAX_FRAME_SIZE', value)
+          return invalidSetting('MAX_FRAME_SIZE', value)
         }
         break
       case Setting.maxHeaderListSize:
         after.headBytesMax = value
         break
       case Setting.enableConnectProtocol:
-        if (value > 1 || (value === 0 && after.takesExtendedConnect)) {
-          return invalid('ENABLE_CONNECT_PROTOCOL', value)
+        if (value > 1 || (value === 0 && after.allowsExtendedConnect)) {
+          return invalidSetting('ENABLE_CONNECT_PROTOCOL', value)
         }
-        after.takesExtendedConnect = value === 1
+        after.allowsExtendedConnect = value === 1
         break
       default:
     }
@@ -104,6 +105,6 @@ export function changedSettings(
   return after
 }
 
-function invalid(name: string, value: number, code: number = ErrorCode.protocol): Violation {
+function invalidSetting(name: string, value: number, code: number = ErrorCode.protocol): Violation {
   return new Violation(code, `SETTINGS_${name} of ${value}`)
 }

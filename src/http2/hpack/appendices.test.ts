@@ -152,14 +152,17 @@ test.each([
   ['C.4', 4096, HUFFMAN_REQUESTS, REQUESTS, REQUESTS_TABLE],
   ['C.5', 256, PLAIN_RESPONSES, RESPONSES, RESPONSES_TABLE],
   ['C.6', 256, HUFFMAN_RESPONSES, RESPONSES, RESPONSES_TABLE],
-])('HeaderDecoder: example %s produces the expected header lists and table', (_, tableBytes, blocks, lists, table) => {
-  const decoder = new HeaderDecoder(tableBytes)
-  const decode = (block: Uint8Array) => decoder.decode(block, LIMITS)
-  expect(blocks.map(decode)).toEqual(lists.map((fields) => ({ kind: 'fields', fields })))
-  const entries = Uint8Array.from(table, (_entry, age) => 0xbe + age)
-  expect(decode(entries)).toEqual({ kind: 'fields', fields: table.flat() })
-  expect(decode(Uint8Array.of(0xbe + table.length)).kind).toBe('broken')
-})
+])(
+  'HeaderDecoder: example %s produces the expected header lists and table',
+  (_, tableBytes, blocks, lists, table) => {
+    const decoder = new HeaderDecoder(tableBytes)
+    const decode = (block: Uint8Array) => decoder.decode(block, LIMITS)
+    expect(blocks.map(decode)).toEqual(lists.map((fields) => ({ kind: 'fields', fields })))
+    const entries = Uint8Array.from(table, (_entry, age) => 0xbe + age)
+    expect(decode(entries)).toEqual({ kind: 'fields', fields: table.flat() })
+    expect(decode(Uint8Array.of(0xbe + table.length)).kind).toBe('broken')
+  },
+)
 
 test('HeaderEncoder: the requests in example C.4 encode to the expected bytes', () => {
   const encoder = new HeaderEncoder()

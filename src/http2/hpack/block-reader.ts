@@ -1,6 +1,6 @@
-import { BAD_PADDING, decodedBytesMax, decodeHuffman, HOLDS_EOS } from './huffman-decoder.ts'
+import { BAD_PADDING, decodedBytesMax, decodeHuffman, CONTAINS_EOS } from './huffman-decoder.ts'
 import { latin1 } from './latin1.ts'
-import { HUFFMAN_STRING, type Representation, startsAs } from './representation.ts'
+import { HUFFMAN_STRING, type Representation, matchesRepresentation } from './representation.ts'
 
 /** RFC 7541 §5.1 requires limits on integers. These limits fit any SETTINGS value. */
 const INTEGER_MAX = 0xff_ff_ff_ff
@@ -36,7 +36,7 @@ export class BlockReader {
   }
 
   isAt(representation: Representation): boolean {
-    return !this.isAtEnd && startsAs(this.#block[this.#at] as number, representation)
+    return !this.isAtEnd && matchesRepresentation(this.#block[this.#at] as number, representation)
   }
 
   /** §5.1 */
@@ -69,10 +69,10 @@ export class BlockReader {
   }
 
   #huffmanString(start: number, end: number, bytesMax: number): string | undefined {
-    const room = Math.min(bytesMax, decodedBytesMax(end - start))
-    const target = room > SCRATCH.length ? new Uint8Array(room) : SCRATCH
+    const capacity = Math.min(bytesMax, decodedBytesMax(end - start))
+    const target = capacity > SCRATCH.length ? new Uint8Array(capacity) : SCRATCH
     const length = decodeHuffman(this.#block, start, end, target)
-    if (length === HOLDS_EOS) this.fail('a Huffman string contains EOS')
+    if (length === CONTAINS_EOS) this.fail('a Huffman string contains EOS')
     if (length === BAD_PADDING) this.fail('a Huffman string has invalid padding')
     return length < 0 || length > bytesMax ? undefined : latin1(target, 0, length)
   }

@@ -9,6 +9,6 @@ export interface Entry {
 /** Per-field overhead, added to the length of the name and value. */
 export const ENTRY_OVERHEAD_BYTES = 32
 
-export function entryOf(name: string, value: string): Entry {
+export function createEntry(name: string, value: string): Entry {
   return { name, value, bytes: name.length + value.length + ENTRY_OVERHEAD_BYTES }
 }

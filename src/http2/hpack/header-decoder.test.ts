@@ -39,10 +39,13 @@ const ERRORS = [
   ['§6.3 a size beyond the setting', '3fe21f', 'a table size of 4097 exceeds the limit of 4096'],
 ]
 
-test.each(ERRORS)('HeaderDecoder: %s is a compression error, even after a limit is exceeded', (_, block, reason) => {
-  expect(decoding()(block)).toEqual({ kind: 'broken', reason })
-  expect(decoding()(block, { listBytesMax: 0 })).toEqual({ kind: 'broken', reason })
-})
+test.each(ERRORS)(
+  'HeaderDecoder: %s is a compression error, even after a limit is exceeded',
+  (_, block, reason) => {
+    expect(decoding()(block)).toEqual({ kind: 'broken', reason })
+    expect(decoding()(block, { listBytesMax: 0 })).toEqual({ kind: 'broken', reason })
+  },
+)
 
 test('HeaderDecoder: all blocks after a compression error fail too', () => {
   const decode = decoding()

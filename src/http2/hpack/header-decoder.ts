@@ -1,9 +1,9 @@
 import { BlockReader } from './block-reader.ts'
-import { type Entry, ENTRY_OVERHEAD_BYTES, entryOf } from './entry.ts'
+import { type Entry, ENTRY_OVERHEAD_BYTES, createEntry } from './entry.ts'
 import { HeaderTable } from './header-table.ts'
 import { INCREMENTAL, INDEXED, NOT_INDEXED, SIZE_UPDATE } from './representation.ts'
 
-export type Decoded =
+export type DecodeResult =
   /** Alternating names and values as latin1, in block order. They are not validated. */
   | { kind: 'fields'; fields: string[] }
   /** The list exceeds a limit. The table is still in sync, so the connection remains usable. */
@@ -36,7 +36,7 @@ export class HeaderDecoder {
     this.#table = new HeaderTable(tableBytesMax)
   }
 
-  decode(block: Uint8Array, limits: ListLimits): Decoded {
+  decode(block: Uint8Array, limits: ListLimits): DecodeResult {
     if (this.#error !== undefined) return { kind: 'broken', reason: this.#error }
     const reader = new BlockReader(block)
     while (reader.isAt(SIZE_UPDATE)) this.#readSizeUpdate(reader)
@@ -56,15 +56,15 @@ export class HeaderDecoder {
   /** Reads to the end of the block. Returns undefined if the list exceeds a limit. */
   #readList(reader: BlockReader, { listBytesMax, fieldsMax }: ListLimits): string[] | undefined {
     const fields: string[] = []
-    let roomBytes = listBytesMax
+    let remainingBytes = listBytesMax
     while (!reader.isAtEnd) {
-      if (fields.length >= fieldsMax * 2) roomBytes = 0
-      const field = this.#readField(reader, roomBytes)
-      if (field === undefined || field.bytes > roomBytes) {
+      if (fields.length >= fieldsMax * 2) remainingBytes = 0
+      const field = this.#readField(reader, remainingBytes)
+      if (field === undefined || field.bytes > remainingBytes) {
         while (!reader.isAtEnd) this.#readField(reader, 0)
         return undefined
       }
-      roomBytes -= field.bytes
+      remainingBytes -= field.bytes
       fields.push(field.name, field.value)
     }
     return fields
@@ -74,10 +74,10 @@ export class HeaderDecoder {
    * Reads a field (§3.2). Returns undefined for a literal that fits neither `remainingBytes` nor
    * the table.
    */
-  #readField(reader: BlockReader, roomBytes: number): Entry | undefined {
+  #readField(reader: BlockReader, remainingBytes: number): Entry | undefined {
     if (reader.isAt(INDEXED)) return this.#lookUp(reader, reader.integer(INDEXED))
     if (reader.isAt(INCREMENTAL)) {
-      const bytesMax = Math.max(roomBytes, this.#table.bytesMax)
+      const bytesMax = Math.max(remainingBytes, this.#table.bytesMax)
       const field = this.#readLiteral(reader, reader.integer(INCREMENTAL), bytesMax)
       if (field === undefined) this.#table.clear()
       else this.#table.add(field)
@@ -88,7 +88,7 @@ export class HeaderDecoder {
       return undefined
     }
     // NEVER_INDEXED has the same prefix.
-    return this.#readLiteral(reader, reader.integer(NOT_INDEXED), roomBytes)
+    return this.#readLiteral(reader, reader.integer(NOT_INDEXED), remainingBytes)
   }
 
   /** Reads a literal field (§6.2), skipping it if it is larger than `bytesMax`. */
@@ -97,7 +97,7 @@ export class HeaderDecoder {
     const name =
       nameIndex === 0 ? reader.string(textBytesMax) : this.#lookUp(reader, nameIndex)?.name
     const value = reader.string(name === undefined ? -1 : textBytesMax - name.length)
-    return name === undefined || value === undefined ? undefined : entryOf(name, value)
+    return name === undefined || value === undefined ? undefined : createEntry(name, value)
   }
 
   /** §2.3.3 */

@@ -1,16 +1,16 @@
 import { assert } from '../../std/assert.ts'
 import { BlockWriter, INTEGER_BYTES_MAX } from './block-writer.ts'
-import { ENTRY_OVERHEAD_BYTES, entryOf } from './entry.ts'
+import { ENTRY_OVERHEAD_BYTES, createEntry } from './entry.ts'
 import { HeaderTable } from './header-table.ts'
-import { indexingOf } from './indexing.ts'
+import { chooseIndexing } from './indexing.ts'
 import { INCREMENTAL, INDEXED, NEVER_INDEXED, NOT_INDEXED, SIZE_UPDATE } from './representation.ts'
-import { staticIndexOf } from './static-table.ts'
+import { findStaticIndex } from './static-table.ts'
 
 /** The initial table size (RFC 9113 §6.5.2). The encoder's table never grows beyond it. */
 const TABLE_BYTES_MAX = 4_096
 
 /** The largest fraction of the table that one field may use. More would evict nearly everything. */
-const ENTRY_SHARE_MAX = 0.75
+const ENTRY_FRACTION_MAX = 0.75
 
 /**
  * Encodes the header blocks for one peer (RFC 7541). Each block changes the table, so the peer must
@@ -55,16 +55,16 @@ export class HeaderEncoder {
 
   /** §6.1, §6.2 */
   #writeField(writer: BlockWriter, name: string, value: string): void {
-    const { staticIndex, literal } = indexingOf(name, value)
+    const { staticIndex, literal } = chooseIndexing(name, value)
     let index = 0
-    if (staticIndex !== 0 && literal !== NEVER_INDEXED) index = staticIndexOf(staticIndex, value)
+    if (staticIndex !== 0 && literal !== NEVER_INDEXED) index = findStaticIndex(staticIndex, value)
     if (index === 0 && literal === INCREMENTAL) index = this.#table.indexOfField(name, value)
     if (index !== 0) {
       writer.integer(INDEXED, index)
       return
     }
     const bytes = name.length + value.length + ENTRY_OVERHEAD_BYTES
-    const fits = bytes <= this.#table.bytesMax * ENTRY_SHARE_MAX
+    const fits = bytes <= this.#table.bytesMax * ENTRY_FRACTION_MAX
     const representation = literal === INCREMENTAL && !fits ? NOT_INDEXED : literal
     const nameIndex = staticIndex === 0 ? this.#table.indexOfName(name) : staticIndex
     writer.integer(representation, nameIndex)
@@ -74,7 +74,9 @@ export class HeaderEncoder {
     if (representation === NEVER_INDEXED) writer.plainString(value)
     else writer.string(value)
     if (representation !== INCREMENTAL) return
-    this.#table.add(entryOf(this.#table.at(nameIndex)?.name ?? copyOf(name), copyOf(value)))
+    this.#table.add(
+      createEntry(this.#table.at(nameIndex)?.name ?? copyString(name), copyString(value)),
+    )
   }
 }
 
@@ -88,7 +90,7 @@ function blockBytesMax(fields: readonly string[]): number {
 }
 
 /** Copies a string. A slice of a head would keep the whole head from being garbage-collected. */
-function copyOf(text: string): string {
+function copyString(text: string): string {
   const codes: number[] = []
   for (let at = 0; at < text.length; at++) codes.push(text.charCodeAt(at))
   return String.fromCharCode(...codes)

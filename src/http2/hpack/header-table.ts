@@ -1,4 +1,4 @@
-import { type Entry, entryOf } from './entry.ts'
+import { type Entry, createEntry } from './entry.ts'
 import { STATIC_TABLE } from './static-table.ts'
 
 const FIRST_DYNAMIC_INDEX = STATIC_TABLE.length + 1
@@ -34,7 +34,7 @@ export class HeaderTable {
 
   /** The index of a dynamic entry with this name and value, or 0. */
   indexOfField(name: string, value: string): number {
-    const { bytes } = entryOf(name, value)
+    const { bytes } = createEntry(name, value)
     for (let age = 0; age < this.#count; age++) {
       const entry = this.#dynamic(age)
       if (entry.bytes === bytes && entry.value === value && entry.name === name) {

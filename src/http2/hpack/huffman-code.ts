@@ -19,9 +19,9 @@ export const CODE_BITS = Uint8Array.from([
  * The Huffman code of each symbol, right-aligned. The code is canonical, so it can be derived from
  * the lengths: codes are assigned in order of length, then symbol.
  */
-export const CODES = canonicalCodes()
+export const CODES = buildCanonicalCodes()
 
-function canonicalCodes(): Uint32Array {
+function buildCanonicalCodes(): Uint32Array {
   const codes = new Uint32Array(CODE_BITS.length)
   let next = 0
   for (let bits = 1; bits <= (CODE_BITS[EOS] as number); bits++) {

@@ -1,7 +1,7 @@
 import { CODE_BITS, CODES, EOS } from './huffman-code.ts'
 
 /** Error values that `decodeHuffman` returns instead of a length (RFC 7541 §5.2). */
-export const HOLDS_EOS = -1
+export const CONTAINS_EOS = -1
 export const BAD_PADDING = -2
 
 /**
@@ -22,7 +22,7 @@ const HAS_SYMBOL = 1
 const STATE_MASK = 0xff_f0
 
 /** The states in which a string may end: after at most seven bits of EOS. */
-const MAY_END = new Uint8Array(STATES)
+const ACCEPTING_STATES = new Uint8Array(STATES)
 
 fillTables()
 
@@ -32,8 +32,8 @@ export function decodedBytesMax(codedBytes: number): number {
 }
 
 /**
- * Decodes a range of `coded`, and returns the length of the string, HOLDS_EOS or BAD_PADDING. Bytes
- * beyond the end of `target` are counted and dropped.
+ * Decodes a range of `coded`, and returns the length of the string, CONTAINS_EOS or BAD_PADDING.
+ * Bytes beyond the end of `target` are counted and dropped.
  */
 export function decodeHuffman(
   coded: Uint8Array,
@@ -41,36 +41,36 @@ export function decodeHuffman(
   end: number,
   target: Uint8Array,
 ): number {
-  const room = target.length
+  const capacity = target.length
   let length = 0
   let step = 0
   for (let at = start; at < end; at++) {
     const byte = coded[at] as number
     step = STEPS[(step & STATE_MASK) | (byte >> 4)] as number
-    if (length < room) target[length] = step >> 16
+    if (length < capacity) target[length] = step >> 16
     length += step & HAS_SYMBOL
     step = STEPS[(step & STATE_MASK) | (byte & 0x0f)] as number
-    if (length < room) target[length] = step >> 16
+    if (length < capacity) target[length] = step >> 16
     length += step & HAS_SYMBOL
   }
   const state = (step & STATE_MASK) >> 4
-  if (state === AFTER_EOS) return HOLDS_EOS
-  return MAY_END[state] === 1 ? length : BAD_PADDING
+  if (state === AFTER_EOS) return CONTAINS_EOS
+  return ACCEPTING_STATES[state] === 1 ? length : BAD_PADDING
 }
 
 function fillTables(): void {
-  const tree = codeTree()
+  const tree = buildCodeTree()
   for (let index = 0; index < STEPS.length; index++) {
-    STEPS[index] = stepOf(tree, index >> 4, index & 0x0f)
+    STEPS[index] = computeStep(tree, index >> 4, index & 0x0f)
   }
   for (let ones = 0, state = 0; ones <= 7; ones++) {
-    MAY_END[state] = 1
+    ACCEPTING_STATES[state] = 1
     state = tree[state * 2 + 1] as number
   }
 }
 
 /** `tree[state * 2 + bit]` is the next state, or `~symbol`, which is negative. */
-function codeTree(): Int16Array {
+function buildCodeTree(): Int16Array {
   const tree = new Int16Array(AFTER_EOS * 2)
   let states = 1
   for (let symbol = 0; symbol <= EOS; symbol++) {
@@ -86,7 +86,7 @@ function codeTree(): Int16Array {
   return tree
 }
 
-function stepOf(tree: Int16Array, from: number, bits: number): number {
+function computeStep(tree: Int16Array, from: number, bits: number): number {
   let state = from
   let output = 0
   for (let shift = 3; shift >= 0 && state !== AFTER_EOS; shift--) {

@@ -37,7 +37,7 @@ const RARELY_REPEATED = [
   'x-request-id',
 ]
 
-const OTHER_NAME: Indexing = { staticIndex: 0, literal: INCREMENTAL }
+const DEFAULT_INDEXING: Indexing = { staticIndex: 0, literal: INCREMENTAL }
 
 const RULES = new Map<string, Indexing>()
 addRules(
@@ -47,7 +47,7 @@ addRules(
 addRules(RARELY_REPEATED, NOT_INDEXED)
 addRules(CREDENTIALS, NEVER_INDEXED)
 
-const COOKIE = ruleOf('cookie')
+const COOKIE = findRule('cookie')
 const SHORT_COOKIE: Indexing = { staticIndex: COOKIE.staticIndex, literal: NEVER_INDEXED }
 
 function addRules(names: readonly string[], literal: Representation): void {
@@ -57,12 +57,12 @@ function addRules(names: readonly string[], literal: Representation): void {
   }
 }
 
-function ruleOf(name: string): Indexing {
-  return RULES.get(name) ?? OTHER_NAME
+function findRule(name: string): Indexing {
+  return RULES.get(name) ?? DEFAULT_INDEXING
 }
 
 /** Decides whether a field may enter the dynamic table. */
-export function indexingOf(name: string, value: string): Indexing {
-  const rule = ruleOf(name)
+export function chooseIndexing(name: string, value: string): Indexing {
+  const rule = findRule(name)
   return rule === COOKIE && value.length < INDEXED_COOKIE_BYTES_MIN ? SHORT_COOKIE : rule
 }

@@ -25,6 +25,9 @@ export const NOT_INDEXED: Representation = { pattern: 0x00, prefixMask: 0x0f }
 export const HUFFMAN_STRING: Representation = { pattern: 0x80, prefixMask: 0x7f }
 export const PLAIN_STRING: Representation = { pattern: 0x00, prefixMask: 0x7f }
 
-export function startsAs(byte: number, { pattern, prefixMask }: Representation): boolean {
+export function matchesRepresentation(
+  byte: number,
+  { pattern, prefixMask }: Representation,
+): boolean {
   return (byte & ~prefixMask) === pattern
 }

@@ -1,16 +1,16 @@
-import type { Fields } from '../../http/fields.ts'
+import type { RawHeaders } from '../../http/headers.ts'
 import { assert } from '../../std/assert.ts'
-import type { Holder } from '../../std/held-budget.ts'
-import { SmallPieces } from '../../std/small-pieces.ts'
-import type { Cause } from '../cause.ts'
+import type { BufferHolder } from '../../std/receive-budget.ts'
+import { ChunkCoalescer } from '../../std/chunk-coalescer.ts'
+import type { CloseCause } from '../close-cause.ts'
 import { ErrorCode, Flag, type Frame, NO_BYTES } from '../frame/frame.ts'
 import {
-  contentLength,
+  parseContentLength,
   Malformed,
-  readResponse,
-  readTrailers,
+  parseResponse,
+  parseTrailerList,
   type ResponseHead,
-  withFields,
+  appendHeaders,
 } from '../message.ts'
 import { ReceiveWindow, type WindowHost } from './receive-window.ts'
 import { type SenderHandler, type SenderHost, StreamSender } from './stream-sender.ts'
@@ -29,18 +29,18 @@ export interface StreamHost extends SenderHost, WindowHost {
    */
   hold(byteCount: number): void
   /** Removes a closed stream. Called before the stream's handler is notified. */
-  forget(streamId: number, state: ClosedState): void
+  removeStream(streamId: number, state: ClosedState): void
   /** Called after a closed stream's handler has been notified. */
-  forgotten(): void
+  streamRemoved(): void
 }
 
-const NO_FIELDS: Readonly<Fields> = []
+const NO_TRAILERS: Readonly<RawHeaders> = []
 
 /**
  * While the consumer is lagging, at most this many payloads smaller than SMALL_BYTES are delivered
  * individually. Further ones are coalesced.
  */
-const SMALL_PIECES_MAX = 256
+const SMALL_CHUNKS_MAX = 256
 const SMALL_BYTES = 256
 
 /**
@@ -51,30 +51,30 @@ const SMALL_BYTES = 256
  *
  * The frame handlers return the cause of a stream error, if any, for the caller to count and raise.
  */
-export class Http2Stream implements Stream, SenderHandler, Holder {
+export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   readonly id: number
   readonly sender: StreamSender
   state: StreamState = 'open'
-  cause: Cause | undefined
+  cause: CloseCause | undefined
   /** Whether the peer's head has arrived. A 1xx response does not count. */
   hasHead: boolean
   client = ''
   /** Bytes received but not yet consumed. */
   heldBytes = 0
-  movedMs = 0
+  lastProgressMs = 0
   private readonly host: StreamHost
   private readonly method: string
   private readonly window: ReceiveWindow
-  private readonly pieces = new SmallPieces(SMALL_BYTES, SMALL_PIECES_MAX)
+  private readonly coalescer = new ChunkCoalescer(SMALL_BYTES, SMALL_CHUNKS_MAX)
   private handler: StreamHandler | undefined
   private hasSentHead: boolean
   /** Whether the server has sent any head, which means that it started processing the request. */
-  private isAnswered = false
+  private hasResponseStarted = false
   /** Whether the rest of the peer's message is being discarded. */
   private isFinished = false
   /** Whether a CONNECT has succeeded, so that only DATA may follow (§8.5). */
   private isTunnel = false
-  private isReported = false
+  private isCloseNotified = false
   /** The remaining body bytes expected from the peer, if the length is known. */
   private expectedBytes: number | undefined
 
@@ -98,7 +98,7 @@ export class Http2Stream implements Stream, SenderHandler, Holder {
   }
 
   /** Whether incoming data has somewhere to go: a handler, or being discarded. */
-  get isAttended(): boolean {
+  get isHandled(): boolean {
     return this.handler !== undefined || this.isFinished || this.isClosed
   }
 
@@ -106,51 +106,60 @@ export class Http2Stream implements Stream, SenderHandler, Holder {
     if (!this.isClosed) this.handler = handler
   }
 
-  respond({ status, fields }: ResponseHead, isLast: boolean): void {
+  respond({ status, headers }: ResponseHead, isLast: boolean): void {
     if (this.isClosed) return
     assert(!this.hasSentHead, 'the final response head was already sent')
     assert(status >= 200 || (status !== 101 && !isLast), 'a 1xx must not be 101 or end the stream')
     this.hasSentHead = status >= 200
     this.isTunnel = this.opensTunnel(status)
-    this.host.sendFields(this.id, withFields([':status', String(status)], fields), isLast)
+    this.host.sendHeaders(this.id, appendHeaders([':status', String(status)], headers), isLast)
     if (isLast) this.sentEnd()
   }
 
   write(bytes: Uint8Array): boolean {
     if (this.isClosed) return true
-    assert(this.hasSentHead && this.state !== 'localEnded', 'write() must come after the head and before end()')
+    assert(
+      this.hasSentHead && this.state !== 'localEnded',
+      'write() must come after the head and before end()',
+    )
     return this.sender.write(bytes)
   }
 
-  end(trailers: Readonly<Fields> = NO_FIELDS, last: Uint8Array = NO_BYTES): void {
+  end(trailers: Readonly<RawHeaders> = NO_TRAILERS, last: Uint8Array = NO_BYTES): void {
     if (this.isClosed) return
-    assert(this.hasSentHead && this.state !== 'localEnded', 'end() must be called once, after the head')
+    assert(
+      this.hasSentHead && this.state !== 'localEnded',
+      'end() must be called once, after the head',
+    )
     this.sender.end(trailers, last)
   }
 
   finish(): void {
     this.isFinished = true
-    const droppedBytes = this.dropHeld()
+    const droppedBytes = this.discardBuffered()
     if (this.state === 'localEnded') this.stopPeer()
-    else this.credit(droppedBytes)
+    else this.replenishWindow(droppedBytes)
   }
 
   reset(code: number): void {
     this.handler = undefined
     this.isFinished = true
-    this.dropHeld()
+    this.discardBuffered()
     this.abort({ kind: 'local', code, detail: 'reset by this side' })
   }
 
   consumed(byteCount: number): void {
     if (this.isFinished || this.cause !== undefined) return
-    const { pieces } = this
-    assert(byteCount <= this.heldBytes - pieces.gatheredBytes, 'cannot consume more bytes than were delivered')
+    const { coalescer } = this
+    assert(
+      byteCount <= this.heldBytes - coalescer.pendingBytes,
+      'cannot consume more bytes than were delivered',
+    )
     this.heldBytes -= byteCount
-    this.movedMs = this.host.nowMs
+    this.lastProgressMs = this.host.nowMs
     this.host.hold(-byteCount)
-    this.credit(byteCount)
-    if (this.heldBytes === pieces.gatheredBytes) this.deliver(pieces.flush())
+    this.replenishWindow(byteCount)
+    if (this.heldBytes === coalescer.pendingBytes) this.deliver(coalescer.flush())
   }
 
   drained(): void {
@@ -158,24 +167,24 @@ export class Http2Stream implements Stream, SenderHandler, Holder {
   }
 
   sentEnd(): void {
-    this.move('sentEnd')
-    if (this.isClosed) this.report()
+    this.transition('sentEnd')
+    if (this.isClosed) this.notifyClosed()
     else if (this.isFinished) this.stopPeer()
   }
 
   /** Handles a field block on an already open stream: a response head or trailers. */
-  peerFields(list: Fields, isLast: boolean): Cause | undefined {
-    if (!this.hasHead) return this.peerResponse(list, isLast)
+  onHeaders(list: RawHeaders, isLast: boolean): CloseCause | undefined {
+    if (!this.hasHead) return this.onResponseHead(list, isLast)
     if (this.isTunnel) return malformed('HEADERS in a tunnel')
-    const trailers = readTrailers(list)
+    const trailers = parseTrailerList(list)
     if (trailers instanceof Malformed) return malformed(trailers.text)
     if (!isLast) return malformed('trailers that do not end the stream')
     if ((this.expectedBytes ?? 0) > 0) return malformed('less DATA than content-length')
-    this.peerEnd(trailers)
+    this.onPeerEnd(trailers)
     return undefined
   }
 
-  peerData({ payload, length, flags }: Frame): Cause | undefined {
+  onData({ payload, length, flags }: Frame): CloseCause | undefined {
     const isLast = (flags & Flag.endStream) !== 0
     if (!this.window.take(length)) {
       return { kind: 'protocol', code: ErrorCode.flowControl, detail: 'DATA beyond the window' }
@@ -186,32 +195,32 @@ export class Http2Stream implements Stream, SenderHandler, Holder {
       if (this.expectedBytes < 0) return malformed('more DATA than the head allows')
       if (isLast && this.expectedBytes > 0) return malformed('less DATA than content-length')
     }
-    if (!isLast) this.credit(this.isFinished ? length : length - payload.length)
-    if (!this.isFinished && payload.length > 0) this.keep(payload)
-    if (isLast) this.peerEnd(NO_FIELDS)
+    if (!isLast) this.replenishWindow(this.isFinished ? length : length - payload.length)
+    if (!this.isFinished && payload.length > 0) this.bufferPayload(payload)
+    if (isLast) this.onPeerEnd(NO_TRAILERS)
     return undefined
   }
 
-  peerEnd(trailers: Readonly<Fields>): void {
-    this.deliver(this.pieces.flush())
+  onPeerEnd(trailers: Readonly<RawHeaders>): void {
+    this.deliver(this.coalescer.flush())
     if (this.isClosed) return
     this.window.release()
-    this.move('peerEnd')
+    this.transition('peerEnd')
     if (!this.isFinished) this.handler?.end(trailers)
-    if (this.isClosed) this.report()
+    if (this.isClosed) this.notifyClosed()
   }
 
-  peerReset(code: number): void {
-    const cause: Cause = { kind: 'peer-reset', code, detail: `reset by the peer (${code})` }
+  onPeerReset(code: number): void {
+    const cause: CloseCause = { kind: 'peer-reset', code, detail: `reset by the peer (${code})` }
     // Deliver data received before the reset: the body may be complete by its Content-Length.
-    this.deliver(this.pieces.flush())
+    this.deliver(this.coalescer.flush())
     const isRefusal = code === ErrorCode.refusedStream && !this.host.isServer
-    this.close('peerReset', isRefusal ? this.unprocessed(cause) : cause)
+    this.close('peerReset', isRefusal ? this.markUnprocessed(cause) : cause)
   }
 
   /** Closes a stream whose ID is above the last stream ID in the server's GOAWAY. */
-  peerExcluded(cause: Cause): void {
-    this.close('aborted', this.unprocessed(cause))
+  closeUnprocessed(cause: CloseCause): void {
+    this.close('aborted', this.markUnprocessed(cause))
   }
 
   evict(limit: 'own' | 'budget'): void {
@@ -221,30 +230,30 @@ export class Http2Stream implements Stream, SenderHandler, Holder {
   }
 
   /** Sends RST_STREAM and closes the stream. */
-  abort(cause: Cause): void {
+  abort(cause: CloseCause): void {
     if (this.isClosed) return
     this.host.writer.reset(this.id, cause.code)
     this.close('aborted', cause)
   }
 
   /** Closes the stream without sending a frame. */
-  close(event: 'aborted' | 'peerReset', cause: Cause | undefined): void {
-    if (this.isClosed) return this.report()
+  close(event: 'aborted' | 'peerReset', cause: CloseCause | undefined): void {
+    if (this.isClosed) return this.notifyClosed()
     this.cause = cause
     this.sender.clear()
     this.window.release()
-    this.dropHeld()
-    this.move(event)
-    this.report()
+    this.discardBuffered()
+    this.transition(event)
+    this.notifyClosed()
   }
 
-  private peerResponse(list: Fields, isLast: boolean): Cause | undefined {
-    this.isAnswered = true
-    const head = readResponse(list)
+  private onResponseHead(list: RawHeaders, isLast: boolean): CloseCause | undefined {
+    this.hasResponseStarted = true
+    const head = parseResponse(list)
     if (head instanceof Malformed) return malformed(head.text)
     const { status } = head
     if (status >= 200) {
-      const length = contentLength(head.fields)
+      const length = parseContentLength(head.headers)
       if (length instanceof Malformed) return malformed(length.rule)
       // RFC 9110 §6.4.1, §9.3.6
       this.isTunnel = this.opensTunnel(status)
@@ -255,7 +264,7 @@ export class Http2Stream implements Stream, SenderHandler, Holder {
     if (isLast && !this.hasHead) return malformed('a 1xx that ends the stream')
     if (isLast && (this.expectedBytes ?? 0) > 0) return malformed('less DATA than content-length')
     if (!this.isFinished) this.handler?.head?.(head, this.hasHead && !isLast)
-    if (isLast) this.peerEnd(NO_FIELDS)
+    if (isLast) this.onPeerEnd(NO_TRAILERS)
     return undefined
   }
 
@@ -264,36 +273,36 @@ export class Http2Stream implements Stream, SenderHandler, Holder {
   }
 
   /** Marks `cause` as safe to retry, unless the server has already started responding. */
-  private unprocessed(cause: Cause): Cause {
-    return this.isAnswered ? cause : { ...cause, isUnprocessed: true }
+  private markUnprocessed(cause: CloseCause): CloseCause {
+    return this.hasResponseStarted ? cause : { ...cause, isUnprocessed: true }
   }
 
-  private keep(payload: Uint8Array): void {
-    const { pieces } = this
-    const isOwnerBehind = this.heldBytes > 0
+  private bufferPayload(payload: Uint8Array): void {
+    const { coalescer } = this
+    const isConsumerLagging = this.heldBytes > 0
     this.heldBytes += payload.length
-    if (!isOwnerBehind) this.movedMs = this.host.nowMs
+    if (!isConsumerLagging) this.lastProgressMs = this.host.nowMs
     this.host.hold(payload.length)
     if (this.isClosed) return
-    const piece = pieces.add(payload, isOwnerBehind)
-    if (piece !== undefined || pieces.isFull) this.deliver(pieces.flush())
-    if (piece !== undefined) this.deliver(piece)
+    const chunk = coalescer.add(payload, isConsumerLagging)
+    if (chunk !== undefined || coalescer.isFull) this.deliver(coalescer.flush())
+    if (chunk !== undefined) this.deliver(chunk)
   }
 
   private deliver(bytes: Uint8Array): void {
     if (bytes.length > 0 && !this.isFinished) this.handler?.data(bytes)
   }
 
-  private credit(byteCount: number): void {
+  private replenishWindow(byteCount: number): void {
     if (byteCount === 0 || STATES[this.state].data !== 'take') return
     const creditBytes = this.window.consume(byteCount)
     if (creditBytes > 0) this.host.writer.windowUpdate(this.id, creditBytes)
   }
 
-  private dropHeld(): number {
+  private discardBuffered(): number {
     const { heldBytes } = this
     this.heldBytes = 0
-    this.pieces.flush()
+    this.coalescer.flush()
     if (heldBytes > 0) this.host.hold(-heldBytes)
     return heldBytes
   }
@@ -303,7 +312,7 @@ export class Http2Stream implements Stream, SenderHandler, Holder {
     this.close('aborted', undefined)
   }
 
-  private move(event: StreamEvent): void {
+  private transition(event: StreamEvent): void {
     const state = STATES[this.state][event]
     assert(state !== 'never', 'a stream follows the table of states')
     this.state = state
@@ -313,17 +322,17 @@ export class Http2Stream implements Stream, SenderHandler, Holder {
    * Notifies the handler of the close. The stream stays in the set until then, so that the
    * connection's close event always comes last.
    */
-  private report(): void {
-    if (this.isReported) return
-    this.isReported = true
-    this.host.forget(this.id, this.state as ClosedState)
+  private notifyClosed(): void {
+    if (this.isCloseNotified) return
+    this.isCloseNotified = true
+    this.host.removeStream(this.id, this.state as ClosedState)
     const { handler } = this
     this.handler = undefined
     handler?.closed(this.cause)
-    this.host.forgotten()
+    this.host.streamRemoved()
   }
 }
 
-function malformed(detail: string): Cause {
+function malformed(detail: string): CloseCause {
   return { kind: 'malformed', code: ErrorCode.protocol, detail }
 }

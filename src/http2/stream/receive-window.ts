@@ -26,33 +26,33 @@ export interface WindowHost {
 export class ReceiveWindow {
   private readonly host: WindowHost
   private sizeBytes: number
-  private left: number
-  private owed = 0
+  private availableBytes: number
+  private pendingCredit = 0
   /** Bytes consumed in the current throughput sample, which started at `sampleStartMs`. */
-  private timedBytes = 0
-  private timedFromMs: number | undefined
+  private sampleBytes = 0
+  private sampleStartMs: number | undefined
 
   constructor(host: WindowHost) {
     this.host = host
     this.sizeBytes = host.config.windowBytes
-    this.left = this.sizeBytes
+    this.availableBytes = this.sizeBytes
   }
 
   /** Deducts a frame's bytes from the window. Returns false if they exceed it. */
   take(byteCount: number): boolean {
-    this.left -= byteCount
-    return this.left >= 0
+    this.availableBytes -= byteCount
+    return this.availableBytes >= 0
   }
 
   /** Records that bytes were consumed. Returns the credit to send now, usually 0. */
   consume(byteCount: number): number {
-    this.owed += byteCount
-    if (this.owed * 2 < this.sizeBytes) return 0
-    const growth = this.growthAfter(this.owed)
-    const credit = this.owed + growth
+    this.pendingCredit += byteCount
+    if (this.pendingCredit * 2 < this.sizeBytes) return 0
+    const growth = this.computeGrowth(this.pendingCredit)
+    const credit = this.pendingCredit + growth
     this.sizeBytes += growth
-    this.left += credit
-    this.owed = 0
+    this.availableBytes += credit
+    this.pendingCredit = 0
     return credit
   }
 
@@ -64,15 +64,15 @@ export class ReceiveWindow {
   }
 
   /** Samples throughput over a full window, so that the pauses of a bursty reader are included. */
-  private growthAfter(consumedBytes: number): number {
-    const { host, sizeBytes, timedFromMs } = this
+  private computeGrowth(consumedBytes: number): number {
+    const { host, sizeBytes, sampleStartMs } = this
     const { windowBytes: bytesMin, windowBytesMax: bytesMax } = host.config
-    this.timedBytes += consumedBytes
-    if (timedFromMs !== undefined && this.timedBytes < sizeBytes) return 0
+    this.sampleBytes += consumedBytes
+    if (sampleStartMs !== undefined && this.sampleBytes < sizeBytes) return 0
     const nowMs = host.clockMs()
-    const bytesPerMs = this.timedBytes / Math.max(1, nowMs - (timedFromMs ?? -Infinity))
-    this.timedBytes = 0
-    this.timedFromMs = nowMs
+    const bytesPerMs = this.sampleBytes / Math.max(1, nowMs - (sampleStartMs ?? -Infinity))
+    this.sampleBytes = 0
+    this.sampleStartMs = nowMs
     const growth = windowGrowth({ sizeBytes, bytesMin, bytesMax, bytesPerMs, rttMs: host.rttMs })
     return growth !== 0 && host.growWindow(growth) ? growth : 0
   }

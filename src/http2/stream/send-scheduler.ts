@@ -3,7 +3,7 @@ import { DEFAULT_WINDOW_BYTES } from '../frame/settings.ts'
 /** A stream that has queued data and an open send window. */
 export interface Sender {
   /** Sends one frame, and enqueues itself again if it can send more. */
-  takeTurn(): void
+  sendNextFrame(): void
 }
 
 /**
@@ -16,36 +16,36 @@ export class SendScheduler {
   /** Whether the transport is applying backpressure. */
   isCongested = false
   /** When a DATA frame was last sent, or the congested transport last accepted bytes. */
-  movedMs = Number.NEGATIVE_INFINITY
-  private readonly line = new Set<Sender>()
+  lastProgressMs = Number.NEGATIVE_INFINITY
+  private readonly queue = new Set<Sender>()
   private isRunning = false
 
   /** Whether a stream must queue instead of sending immediately. */
   get isBusy(): boolean {
-    return this.isFull || this.line.size > 0
+    return this.isBlocked || this.queue.size > 0
   }
 
-  private get isFull(): boolean {
+  private get isBlocked(): boolean {
     return this.isCongested || this.windowBytes === 0
   }
 
-  join(sender: Sender): void {
-    this.line.add(sender)
+  enqueue(sender: Sender): void {
+    this.queue.add(sender)
   }
 
-  leave(sender: Sender): void {
-    this.line.delete(sender)
+  dequeue(sender: Sender): void {
+    this.queue.delete(sender)
   }
 
   /** Serves the queue until the window is exhausted or the transport is congested. */
   run(): void {
-    if (this.isRunning || this.line.size === 0) return
+    if (this.isRunning || this.queue.size === 0) return
     this.isRunning = true
     // Iterating over a Set also visits entries that are added during the loop.
-    for (const sender of this.line) {
-      if (this.isFull) break
-      this.line.delete(sender)
-      sender.takeTurn()
+    for (const sender of this.queue) {
+      if (this.isBlocked) break
+      this.queue.delete(sender)
+      sender.sendNextFrame()
     }
     this.isRunning = false
   }

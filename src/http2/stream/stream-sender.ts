@@ -1,19 +1,19 @@
-import type { Fields } from '../../http/fields.ts'
+import type { RawHeaders } from '../../http/headers.ts'
 import { assert } from '../../std/assert.ts'
 import { ByteQueue } from '../../std/byte-queue.ts'
 import type { FloodGuard } from '../flood-guard.ts'
 import type { FrameWriter } from '../frame/frame-writer.ts'
 import { NO_BYTES, PAYLOAD_BYTES_MAX, UINT31_MAX } from '../frame/frame.ts'
-import { withFields } from '../message.ts'
+import { appendHeaders } from '../message.ts'
 import type { Sender, SendScheduler } from './send-scheduler.ts'
 
 /** Connection-level state shared by all stream senders. */
 export interface SenderHost {
   readonly writer: FrameWriter
-  readonly line: SendScheduler
+  readonly scheduler: SendScheduler
   readonly flood: FloodGuard
   clockMs(): number
-  sendFields(streamId: number, list: Fields, isLast: boolean): void
+  sendHeaders(streamId: number, list: RawHeaders, isLast: boolean): void
 }
 
 export interface SenderHandler {
@@ -37,10 +37,10 @@ export class StreamSender implements Sender {
   /** Can go negative if the peer lowers SETTINGS_INITIAL_WINDOW_SIZE (RFC 9113 §6.9.2). */
   private windowBytes: number
   /** Set once `end` has been called. Empty if there are no trailers. */
-  private trailers: Fields | undefined
+  private trailers: RawHeaders | undefined
   private needsDrain = false
   /** When data was first queued or last sent. */
-  private movedMs = 0
+  private lastProgressMs = 0
 
   constructor(host: SenderHost, stream: SenderHandler, windowBytes: number) {
     this.host = host
@@ -55,7 +55,7 @@ export class StreamSender implements Sender {
   write(bytes: Uint8Array): boolean {
     assert(this.trailers === undefined, 'write() after end()')
     if (this.queuedBytes === 0 && bytes.length === 0) return true
-    if (this.maySend(bytes)) {
+    if (this.canSendNow(bytes)) {
       this.send(bytes, false)
       return true
     }
@@ -64,12 +64,12 @@ export class StreamSender implements Sender {
     return !this.needsDrain
   }
 
-  end(trailers: Readonly<Fields>, last: Uint8Array): void {
+  end(trailers: Readonly<RawHeaders>, last: Uint8Array): void {
     assert(this.trailers === undefined, 'end() was called twice')
-    this.trailers = withFields([], trailers)
+    this.trailers = appendHeaders([], trailers)
     const hasTrailers = this.trailers.length > 0
     if (last.length > 0) {
-      if (!this.maySend(last)) return this.enqueue(last)
+      if (!this.canSendNow(last)) return this.enqueue(last)
       this.send(last, !hasTrailers)
     } else if (this.queuedBytes > 0) return
     else if (!hasTrailers) this.host.writer.data(this.stream.id, NO_BYTES, true)
@@ -81,7 +81,7 @@ export class StreamSender implements Sender {
    */
   grant(byteCount: number): boolean {
     this.windowBytes += byteCount
-    this.joinLine()
+    this.schedule()
     return this.windowBytes <= UINT31_MAX
   }
 
@@ -91,27 +91,28 @@ export class StreamSender implements Sender {
    */
   stalledMs(nowMs: number): number {
     if (this.queuedBytes === 0) return 0
-    const linkMs = this.windowBytes > 0 ? this.host.line.movedMs : this.movedMs
-    return nowMs - Math.max(this.movedMs, linkMs)
+    const connectionProgressMs =
+      this.windowBytes > 0 ? this.host.scheduler.lastProgressMs : this.lastProgressMs
+    return nowMs - Math.max(this.lastProgressMs, connectionProgressMs)
   }
 
   /** Discards all queued data. */
   clear(): void {
     if (this.queuedBytes === 0) return
     this.queue.clear()
-    this.host.line.leave(this)
+    this.host.scheduler.dequeue(this)
   }
 
-  takeTurn(): void {
+  sendNextFrame(): void {
     if (this.windowBytes <= 0) return
-    const { trailers, roomBytes } = this
-    const bytes = this.queue.shift(roomBytes)
+    const { trailers, sendableBytes } = this
+    const bytes = this.queue.shift(sendableBytes)
     const isEmpty = this.queuedBytes === 0
-    this.movedMs = this.host.clockMs()
-    this.host.line.movedMs = this.movedMs
+    this.lastProgressMs = this.host.clockMs()
+    this.host.scheduler.lastProgressMs = this.lastProgressMs
     this.send(bytes, isEmpty && trailers?.length === 0)
     if (!isEmpty) {
-      this.joinLine()
+      this.schedule()
     } else if (trailers !== undefined) {
       this.sendTrailers(trailers)
     } else if (this.needsDrain) {
@@ -120,37 +121,38 @@ export class StreamSender implements Sender {
     }
   }
 
-  private get roomBytes(): number {
-    return Math.min(this.windowBytes, this.host.line.windowBytes, PAYLOAD_BYTES_MAX)
+  private get sendableBytes(): number {
+    return Math.min(this.windowBytes, this.host.scheduler.windowBytes, PAYLOAD_BYTES_MAX)
   }
 
   /** Whether the bytes fit in one frame that can be sent immediately. */
-  private maySend({ length }: Uint8Array): boolean {
-    return this.queuedBytes === 0 && !this.host.line.isBusy && length <= this.roomBytes
+  private canSendNow({ length }: Uint8Array): boolean {
+    return this.queuedBytes === 0 && !this.host.scheduler.isBusy && length <= this.sendableBytes
   }
 
   private enqueue(bytes: Uint8Array): void {
-    if (this.queuedBytes === 0) this.movedMs = this.host.clockMs()
+    if (this.queuedBytes === 0) this.lastProgressMs = this.host.clockMs()
     this.queue.push(bytes)
-    this.joinLine()
-    this.host.line.run()
+    this.schedule()
+    this.host.scheduler.run()
   }
 
-  private joinLine(): void {
-    if (this.queuedBytes > 0 && this.windowBytes > 0) this.host.line.join(this)
+  private schedule(): void {
+    if (this.queuedBytes > 0 && this.windowBytes > 0) this.host.scheduler.enqueue(this)
   }
 
   private send(bytes: Uint8Array, isLast: boolean): void {
     const { host } = this
-    if (bytes.length >= DRIBBLE_BYTES || bytes.length < this.roomBytes) host.flood.earnUpdates()
+    if (bytes.length >= DRIBBLE_BYTES || bytes.length < this.sendableBytes)
+      host.flood.recordDataSent()
     this.windowBytes -= bytes.length
-    host.line.windowBytes -= bytes.length
+    host.scheduler.windowBytes -= bytes.length
     host.writer.data(this.stream.id, bytes, isLast)
   }
 
   /** Sends the trailers, if any. Otherwise the last DATA frame already carried END_STREAM. */
-  private sendTrailers(trailers: Fields): void {
-    if (trailers.length > 0) this.host.sendFields(this.stream.id, trailers, true)
+  private sendTrailers(trailers: RawHeaders): void {
+    if (trailers.length > 0) this.host.sendHeaders(this.stream.id, trailers, true)
     this.stream.sentEnd()
   }
 }

@@ -1,5 +1,9 @@
-import type { Fields } from '../../http/fields.ts'
-import { evictions, GROWN_SHARE, type HolderSet } from '../../std/held-budget.ts'
+import type { RawHeaders } from '../../http/headers.ts'
+import {
+  selectEvictions,
+  WINDOW_GROWTH_FRACTION,
+  type BufferHolderSet,
+} from '../../std/receive-budget.ts'
 import { IdMap } from '../../std/id-map.ts'
 import type { ConnectionConfig } from '../config.ts'
 import { FloodGuard } from '../flood-guard.ts'
@@ -20,12 +24,12 @@ export interface StreamSetHost extends Output {
 }
 
 /** A connection's streams and the state they share. Push is unsupported, so all IDs are odd. */
-export class StreamSet implements StreamHost, HolderSet {
+export class StreamSet implements StreamHost, BufferHolderSet {
   readonly config: ConnectionConfig
   readonly isServer: boolean
   readonly writer: FrameWriter
   readonly flood: FloodGuard
-  readonly line = new SendScheduler()
+  readonly scheduler = new SendScheduler()
   peerSettings = DEFAULT_SETTINGS
   nowMs = 0
   rttMs = 0
@@ -33,7 +37,7 @@ export class StreamSet implements StreamHost, HolderSet {
   lastId = -1
   heldBytes = 0
   private readonly host: StreamSetHost
-  private readonly emptied: () => void
+  private readonly onEmpty: () => void
   private readonly encoder = new HeaderEncoder()
   private readonly streams = new IdMap<Http2Stream>()
   private readonly closed = new ClosedStreams()
@@ -43,12 +47,12 @@ export class StreamSet implements StreamHost, HolderSet {
     config: ConnectionConfig,
     isServer: boolean,
     host: StreamSetHost,
-    emptied: () => void,
+    onEmpty: () => void,
   ) {
     this.config = config
     this.isServer = isServer
     this.host = host
-    this.emptied = emptied
+    this.onEmpty = onEmpty
     this.writer = new FrameWriter(host)
     this.flood = new FloodGuard(config)
     config.budget?.join?.(this)
@@ -71,9 +75,9 @@ export class StreamSet implements StreamHost, HolderSet {
     return this.streams.members().sort((a, b) => a.id - b.id)
   }
 
-  stateOf(id: number): StreamState {
+  getState(id: number): StreamState {
     if (id > this.lastId || id % 2 === 0) return 'idle'
-    return this.streams.get(id)?.state ?? this.closed.stateOf(id)
+    return this.streams.get(id)?.state ?? this.closed.getState(id)
   }
 
   add(id: number, method: string, expectedBytes?: number): Http2Stream {
@@ -115,7 +119,7 @@ export class StreamSet implements StreamHost, HolderSet {
     return this.host.clockMs?.() ?? this.nowMs
   }
 
-  sendFields(streamId: number, list: Fields, isLast: boolean): void {
+  sendHeaders(streamId: number, list: RawHeaders, isLast: boolean): void {
     this.writer.headers(streamId, this.encoder.encode(list), isLast)
   }
 
@@ -128,24 +132,24 @@ export class StreamSet implements StreamHost, HolderSet {
     this.heldBytes += byteCount
     budget?.hold(byteCount, this.nowMs)
     if (byteCount <= 0 || this.heldBytes <= heldBytesMax) return
-    for (const stream of evictions(this, heldBytesMax, this.nowMs)) stream.evict('own')
+    for (const stream of selectEvictions(this, heldBytesMax, this.nowMs)) stream.evict('own')
   }
 
   growWindow(byteCount: number): boolean {
     const { budget, heldBytesMax } = this.config
     const usedBytes = this.heldBytes + this.grownBytes + byteCount
-    if (byteCount > 0 && usedBytes > heldBytesMax * GROWN_SHARE) return false
+    if (byteCount > 0 && usedBytes > heldBytesMax * WINDOW_GROWTH_FRACTION) return false
     if (budget?.grow(byteCount) === false && byteCount > 0) return false
     this.grownBytes += byteCount
     return true
   }
 
-  forget(streamId: number, state: ClosedState): void {
+  removeStream(streamId: number, state: ClosedState): void {
     this.streams.delete(streamId)
     this.closed.add(streamId, state)
   }
 
-  forgotten(): void {
-    if (this.size === 0) this.emptied()
+  streamRemoved(): void {
+    if (this.size === 0) this.onEmpty()
   }
 }

@@ -83,10 +83,10 @@ export class ClosedStreams {
   }
 
   /** Returns the state of an odd ID that is neither idle nor open. */
-  stateOf(id: number): ClosedState {
+  getState(id: number): ClosedState {
     const slot = (id >>> 1) % SLOTS
-    const known = this.ids[slot] as number
-    if (id === known) return this.states[slot] as ClosedState
-    return id < known ? 'forgotten' : 'skipped'
+    const slotId = this.ids[slot] as number
+    if (id === slotId) return this.states[slot] as ClosedState
+    return id < slotId ? 'forgotten' : 'skipped'
   }
 }

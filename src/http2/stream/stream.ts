@@ -1,5 +1,5 @@
-import type { Fields } from '../../http/fields.ts'
-import type { Cause } from '../cause.ts'
+import type { RawHeaders } from '../../http/headers.ts'
+import type { CloseCause } from '../close-cause.ts'
 import type { ResponseHead } from '../message.ts'
 
 /**
@@ -17,7 +17,7 @@ export interface Stream {
   client: string
   readonly isClosed: boolean
   /** Why the stream closed, if it closed abnormally. */
-  readonly cause: Cause | undefined
+  readonly cause: CloseCause | undefined
   /** Bytes written but not yet sent. */
   readonly queuedBytes: number
 
@@ -40,7 +40,7 @@ export interface Stream {
    * Half-closes the stream after all written data, with optional trailers. Passing the final bytes
    * as `last` saves a frame compared with a separate `write`.
    */
-  end(trailers?: Readonly<Fields>, last?: Uint8Array): void
+  end(trailers?: Readonly<RawHeaders>, last?: Uint8Array): void
 
   /**
    * Discards the rest of the peer's message. Once the local side has ended, a peer that is still
@@ -68,7 +68,7 @@ export interface StreamHandler {
   /** Body data, which is immutable and may be retained. */
   data(bytes: Uint8Array): void
   /** The peer's message is complete and matches its declared length. */
-  end(trailers: Readonly<Fields>): void
+  end(trailers: Readonly<RawHeaders>): void
   /** All queued data has been sent after `write` returned false. Not called after `end`. */
   drain(): void
   /**
@@ -76,5 +76,5 @@ export interface StreamHandler {
    * cause that arrives after `end` does not invalidate the peer's message: that is how servers stop
    * an upload (§8.1).
    */
-  closed(cause: Cause | undefined): void
+  closed(cause: CloseCause | undefined): void
 }

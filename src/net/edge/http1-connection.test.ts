@@ -45,8 +45,8 @@ function connected(isLeaving = false) {
     /** Responds to the most recent request. */
     respond: async (body = 'hi') => {
       const { response } = requests.at(-1) as Http1Request
-      const fields = ['Content-Length', String(body.length)]
-      const head = { status: 200, reason: 'OK', minorVersion: 1, fields } as const
+      const headers = ['Content-Length', String(body.length)]
+      const head = { status: 200, reason: 'OK', minorVersion: 1, headers } as const
       response.head(head, { kind: 'length', bytes: body.length })
       response.data(Buffer.from(body))
       response.end([])

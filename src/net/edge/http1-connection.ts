@@ -1,15 +1,15 @@
 import type { Socket } from 'node:net'
 import type { BodyFraming } from '../../http1/body/body-framing.ts'
-import type { Fields } from '../../http/fields.ts'
+import type { RawHeaders } from '../../http/headers.ts'
 import type { RequestHead } from '../../http1/head/head-parser.ts'
 import { RequestReader, type RequestHandler } from '../../http1/request-reader.ts'
 import type { HttpViolation } from '../../http1/head/violation.ts'
-import { ERROR_REPLIES, replyBytes, type LocalReply } from '../http/local-reply.ts'
+import { ERROR_REPLIES, serializeReply, type LocalReply } from '../http/local-reply.ts'
 import { decodeLatin1 } from '../http/latin1.ts'
-import type { InFlightSet, Timed } from '../loop/in-flight-set.ts'
-import type { TurnFlush } from '../loop/turn-flush.ts'
-import { inTurns, type TurnShare } from '../loop/turn-share.ts'
-import { closeGently } from '../socket/close-gently.ts'
+import type { InFlightSet, WithDeadline } from '../loop/in-flight-set.ts'
+import type { BatchFlusher } from '../loop/batch-flusher.ts'
+import { readWithQuota, type LoopQuota } from '../loop/loop-quota.ts'
+import { closeGracefully } from '../socket/close-gracefully.ts'
 import { assert } from '../../std/assert.ts'
 import { Http1Request } from './http1-request.ts'
 
@@ -17,15 +17,15 @@ import { Http1Request } from './http1-request.ts'
 export interface Http1Port {
   readonly headBytesMax: number
   /** The timeout for reading a request head; 0 disables it. */
-  readonly headMs: () => number
+  readonly headTimeoutMs: () => number
   /** The keep-alive timeout between requests; 0 disables it. */
-  readonly idleMs: () => number
+  readonly idleTimeoutMs: () => number
   /** Whether the node is shutting down. If so, connections close after their next request. */
   readonly isLeaving: () => boolean
-  readonly turn: TurnFlush
-  readonly shareOf: (socket: Socket) => TurnShare
+  readonly flusher: BatchFlusher
+  readonly getQuota: (socket: Socket) => LoopQuota
   /** Tracks the deadlines of connections that are waiting for a complete head. */
-  readonly heads: InFlightSet<Http1Connection>
+  readonly pendingHeads: InFlightSet<Http1Connection>
   readonly handler: Http1Handler
 }
 
@@ -35,11 +35,11 @@ export interface Http1Handler {
   /** An upgrade request has arrived. */
   upgrade(request: Http1Request): void
   /** Returns the response to a malformed request, or undefined to close without responding. */
-  malformed(refused: MalformedRequest): LocalReply | undefined
+  malformed(request: MalformedRequest): LocalReply | undefined
   /** Reading a head timed out. The handler may call `replyAndClose` asynchronously. */
-  late(connection: Http1Connection): void
+  headTimedOut(connection: Http1Connection): void
   /** A client keeps sending data after its head was rejected as too large. */
-  endless(socket: Socket): void
+  headFlooded(socket: Socket): void
 }
 
 export interface MalformedRequest {
@@ -63,13 +63,13 @@ type State =
   | { readonly kind: 'inFlight' | 'detached'; readonly request: Http1Request }
 
 /** How many bytes of pipelined requests are buffered before the socket is paused. */
-const AHEAD_BYTES_MAX = 64 * 1024
+const PIPELINED_BYTES_MAX = 64 * 1024
 
 /** A client that sends this much more after an oversized head is not going to read the response. */
 const DROPPED_BYTES_MAX = 128 * 1024
 
 /** The idle time before TCP keep-alive probes start on a half-closed connection. */
-const PROBE_MS = 15_000
+const TCP_KEEP_ALIVE_DELAY_MS = 15_000
 
 /**
  * A client's HTTP/1.1 connection, which serves one request at a time:
@@ -88,15 +88,15 @@ const PROBE_MS = 15_000
  * non-upgrade requests are answered before `closing`. A declined upgrade returns to `idle` if the
  * service's response leaves the connection usable; otherwise the exchange closes the socket.
  */
-export class Http1Connection implements RequestHandler, Timed {
+export class Http1Connection implements RequestHandler, WithDeadline {
   readonly socket: Socket
   readonly port: Http1Port
   private readonly reader: RequestReader
-  private readonly share: TurnShare
+  private readonly quota: LoopQuota
   private readonly onData: (chunk: Buffer) => void
   private state: State = { kind: 'readingHead' }
-  private ahead: Uint8Array[] = []
-  private aheadBytes = 0
+  private pipelined: Uint8Array[] = []
+  private pipelinedBytes = 0
   private droppedBytes = 0
   /** The client has sent FIN but, as far as we know, is still reading. */
   private isHalfClosed = false
@@ -105,14 +105,14 @@ export class Http1Connection implements RequestHandler, Timed {
   /** Set by the first tick on which the connection is idle; 0 until then. */
   private idleSinceMs = 0
   slot = 0
-  dueMs = Number.POSITIVE_INFINITY
+  deadlineMs = Number.POSITIVE_INFINITY
 
   constructor(socket: Socket, port: Http1Port) {
     this.socket = socket
     this.port = port
     this.reader = new RequestReader(this, { decodeLatin1, headBytesMax: port.headBytesMax })
-    this.share = port.shareOf(socket)
-    this.onData = inTurns(socket, this.share, (chunk) => this.received(chunk))
+    this.quota = port.getQuota(socket)
+    this.onData = readWithQuota(socket, this.quota, (chunk) => this.handleChunk(chunk))
     socket.on('error', () => socket.destroy())
     socket.once('close', this.onClose)
     this.awaitHead()
@@ -132,8 +132,8 @@ export class Http1Connection implements RequestHandler, Timed {
   }
 
   /** Whether the connection closes after the current response. */
-  get closesBehind(): boolean {
-    return this.isLast || (this.isHalfClosed && this.aheadBytes + this.reader.unreadBytes === 0)
+  get closesAfterResponse(): boolean {
+    return this.isLast || (this.isHalfClosed && this.pipelinedBytes + this.reader.unreadBytes === 0)
   }
 
   /**
@@ -144,14 +144,14 @@ export class Http1Connection implements RequestHandler, Timed {
   }
 
   /** Makes the in-flight request the last one on this connection. */
-  last(): void {
+  disableKeepAlive(): void {
     this.isLast = true
   }
 
   /** Rejects the request and closes the connection. A response must not have been started. */
   replyAndClose(reply: LocalReply): void {
     if (this.socket.destroyed || this.state.kind === 'closing') return
-    this.socket.write(replyBytes(reply))
+    this.socket.write(serializeReply(reply))
     this.close()
   }
 
@@ -160,23 +160,23 @@ export class Http1Connection implements RequestHandler, Timed {
     if (this.state.kind === 'closed' || this.state.kind === 'closing') return
     this.stopHeadDeadline()
     this.reader.stop()
-    this.ahead = []
+    this.pipelined = []
     this.state = { kind: 'closing' }
-    closeGently(this.socket)
+    closeGracefully(this.socket)
   }
 
   /** Closes the connection if it has exceeded the idle timeout. */
   tick(nowMs: number): void {
     if (this.state.kind !== 'idle') return
-    const idleMs = this.port.idleMs()
+    const idleMs = this.port.idleTimeoutMs()
     if (this.idleSinceMs === 0) this.idleSinceMs = nowMs
     else if (idleMs > 0 && nowMs - this.idleSinceMs >= idleMs) this.close()
   }
 
   /** Called when the head timeout expires. */
   expired(): void {
-    this.port.heads.remove(this)
-    this.port.handler.late(this)
+    this.port.pendingHeads.remove(this)
+    this.port.handler.headTimedOut(this)
   }
 
   // Methods called by Http1Request.
@@ -184,9 +184,10 @@ export class Http1Connection implements RequestHandler, Timed {
   /** The response has been fully sent. Moves on to the next request once this one is fully read. */
   responded(request: Http1Request): void {
     if (this.state.kind !== 'inFlight' || this.state.request !== request) return
-    if (this.closesBehind) return this.close()
+    if (this.closesAfterResponse) return this.close()
     if (!request.body.isComplete) return
-    if (this.aheadBytes > 0 && this.share.isSpent) this.share.wait(() => this.responded(request))
+    if (this.pipelinedBytes > 0 && this.quota.isExhausted)
+      this.quota.wait(() => this.responded(request))
     else this.next()
   }
 
@@ -195,7 +196,7 @@ export class Http1Connection implements RequestHandler, Timed {
     this.state = { kind: 'detached', request }
     this.socket.off('data', this.onData).off('end', this.onEnd).off('drain', this.onDrain)
     this.socket.resume()
-    return this.takeAhead()
+    return this.takePipelined()
   }
 
   /** Detaches the socket permanently, so that this object can be garbage-collected. */
@@ -209,7 +210,7 @@ export class Http1Connection implements RequestHandler, Timed {
   reattach(early: Buffer): void {
     if (this.state.kind !== 'detached') return
     this.listen()
-    this.ahead.push(early)
+    this.pipelined.push(early)
     this.next()
   }
 
@@ -218,9 +219,9 @@ export class Http1Connection implements RequestHandler, Timed {
   head(head: RequestHead, framing: BodyFraming): void {
     this.stopHeadDeadline()
     const request = new Http1Request(this, head, framing)
-    this.isLast = !request.keepsConnection || this.port.isLeaving()
+    this.isLast = !request.isKeepAlive || this.port.isLeaving()
     this.state = { kind: 'inFlight', request }
-    if (!request.asksForUpgrade) return this.port.handler.request(request)
+    if (!request.isUpgrade) return this.port.handler.request(request)
     // Defer until the current chunk is parsed, so that the bytes after the request are known.
     process.nextTick(() => {
       if (this.state.kind === 'inFlight') this.port.handler.upgrade(request)
@@ -231,7 +232,7 @@ export class Http1Connection implements RequestHandler, Timed {
     if (this.state.kind === 'inFlight') this.state.request.body.data(bytes)
   }
 
-  end(trailers: Fields): void {
+  end(trailers: RawHeaders): void {
     if (this.state.kind !== 'inFlight') return
     const { request } = this.state
     request.body.end(trailers)
@@ -244,32 +245,32 @@ export class Http1Connection implements RequestHandler, Timed {
     this.socket.resume()
   }
 
-  private received(chunk: Buffer): void {
+  private handleChunk(chunk: Buffer): void {
     const { state } = this
-    if (this.reader.isStopped) return this.drop(chunk)
-    if (state.kind === 'inFlight' && state.request.body.isComplete) this.keep(chunk)
+    if (this.reader.isStopped) return this.discard(chunk)
+    if (state.kind === 'inFlight' && state.request.body.isComplete) this.bufferPipelined(chunk)
     else this.read(chunk)
   }
 
   private read(chunk: Uint8Array): void {
     const { reader } = this
     const rest = reader.push(chunk)
-    if (reader.violation !== undefined) this.malformed(reader.violation)
-    else if (rest.length > 0) this.keep(rest)
-    else if (this.state.kind === 'idle' && reader.isInHead) this.awaitHead()
+    if (reader.violation !== undefined) this.handleViolation(reader.violation)
+    else if (rest.length > 0) this.bufferPipelined(rest)
+    else if (this.state.kind === 'idle' && reader.hasPartialHead) this.awaitHead()
   }
 
   /** Buffers pipelined data until the current response has been sent. */
-  private keep(bytes: Uint8Array): void {
-    this.ahead.push(bytes)
-    this.aheadBytes += bytes.length
-    if (this.aheadBytes > AHEAD_BYTES_MAX) this.socket.pause()
+  private bufferPipelined(bytes: Uint8Array): void {
+    this.pipelined.push(bytes)
+    this.pipelinedBytes += bytes.length
+    if (this.pipelinedBytes > PIPELINED_BYTES_MAX) this.socket.pause()
   }
 
-  private takeAhead(): Buffer {
-    const bytes = Buffer.concat(this.ahead)
-    this.ahead = []
-    this.aheadBytes = 0
+  private takePipelined(): Buffer {
+    const bytes = Buffer.concat(this.pipelined)
+    this.pipelined = []
+    this.pipelinedBytes = 0
     return bytes
   }
 
@@ -278,15 +279,15 @@ export class Http1Connection implements RequestHandler, Timed {
     this.state = { kind: 'idle' }
     this.reader.next()
     if (this.socket.isPaused()) this.socket.resume()
-    if (this.ahead.length > 0) {
+    if (this.pipelined.length > 0) {
       const sinceMs = performance.now()
-      this.read(this.takeAhead())
-      this.share.worked(sinceMs)
+      this.read(this.takePipelined())
+      this.quota.charge(sinceMs)
     }
-    if (this.isHalfClosed) this.halfClosed()
+    if (this.isHalfClosed) this.handleHalfClose()
   }
 
-  private malformed(violation: HttpViolation): void {
+  private handleViolation(violation: HttpViolation): void {
     const { state, socket } = this
     const isInBody = state.kind === 'inFlight'
     const head = isInBody ? undefined : this.reader.lastHead
@@ -302,22 +303,22 @@ export class Http1Connection implements RequestHandler, Timed {
    * Discards data after the reader has stopped. An oversized head that keeps coming is treated as
    * an attack; `closeGracefully` bounds all other cases.
    */
-  private drop({ length }: Buffer): void {
+  private discard({ length }: Buffer): void {
     if (this.reader.violation?.code !== 'head-too-large') return
     this.droppedBytes += length
     if (this.droppedBytes <= DROPPED_BYTES_MAX) return
-    this.port.handler.endless(this.socket)
+    this.port.handler.headFlooded(this.socket)
     this.socket.destroy()
   }
 
   private readonly onEnd = (): void => {
     this.isHalfClosed = true
-    if (this.isBusy) this.socket.setKeepAlive(true, PROBE_MS)
-    this.halfClosed()
+    if (this.isBusy) this.socket.setKeepAlive(true, TCP_KEEP_ALIVE_DELAY_MS)
+    this.handleHalfClose()
   }
 
   /** Handles the client's FIN: any incomplete request will stay incomplete. */
-  private halfClosed(): void {
+  private handleHalfClose(): void {
     const { state, reader } = this
     if (state.kind === 'idle' || state.kind === 'readingHead') return this.close()
     if (state.kind !== 'inFlight' || reader.isStopped) return
@@ -341,16 +342,16 @@ export class Http1Connection implements RequestHandler, Timed {
   }
 
   private awaitHead(): void {
-    const limitMs = this.port.headMs()
+    const timeoutMs = this.port.headTimeoutMs()
     this.state = { kind: 'readingHead' }
-    if (limitMs === 0) return
-    this.dueMs = performance.now() + limitMs
-    this.port.heads.add(this)
+    if (timeoutMs === 0) return
+    this.deadlineMs = performance.now() + timeoutMs
+    this.port.pendingHeads.add(this)
   }
 
   private stopHeadDeadline(): void {
-    if (this.dueMs === Number.POSITIVE_INFINITY) return
-    this.dueMs = Number.POSITIVE_INFINITY
-    this.port.heads.remove(this)
+    if (this.deadlineMs === Number.POSITIVE_INFINITY) return
+    this.deadlineMs = Number.POSITIVE_INFINITY
+    this.port.pendingHeads.remove(this)
   }
 }

@@ -3,7 +3,7 @@ import type { Ticking } from '../loop/coarse-timer.ts'
 import { Http1Connection, type Http1Port } from './http1-connection.ts'
 
 /** During shutdown, how long an idle connection may still send a request. */
-const IDLE_MS = 500
+const DRAIN_GRACE_MS = 500
 
 /** The open HTTP/1.1 connections of a port. */
 export class Http1Connections implements Ticking {
@@ -30,7 +30,7 @@ export class Http1Connections implements Ticking {
   remove(socket: Socket): Http1Connection {
     const connection = this.connections.get(socket) as Http1Connection
     this.connections.delete(socket)
-    connection.last()
+    connection.disableKeepAlive()
     return connection
   }
 
@@ -49,7 +49,7 @@ export class Http1Connections implements Ticking {
   }
 
   /** Yields the sockets whose clients are waiting for a response. */
-  *responding(): Generator<Socket> {
+  *respondingSockets(): Generator<Socket> {
     for (const { isResponding, socket } of this.connections.values()) if (isResponding) yield socket
   }
 
@@ -62,7 +62,7 @@ export class Http1Connections implements Ticking {
    * close connections that have not sent anything yet.
    */
   drain(closeSilent: () => void): void {
-    setTimeout(closeSilent, IDLE_MS).unref()
+    setTimeout(closeSilent, DRAIN_GRACE_MS).unref()
     this.closeWhenIdle()
   }
 
@@ -72,7 +72,7 @@ export class Http1Connections implements Ticking {
     setTimeout(() => {
       for (const connection of idle) if (!connection.isBusy) connection.close()
       if (this.connections.size > 0) this.closeWhenIdle()
-    }, IDLE_MS).unref()
+    }, DRAIN_GRACE_MS).unref()
   }
 
   destroy(): void {

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
-import { readConnection, type Connection } from '../../http/connection.ts'
-import { fieldValue, type Fields } from '../../http/fields.ts'
+import { parseConnectionOptions, type ConnectionOptions } from '../../http/connection.ts'
+import { headerValue, type RawHeaders } from '../../http/headers.ts'
 import type { BodyHandler } from '../../http1/body/body-decoder.ts'
 import type { BodyFraming } from '../../http1/body/body-framing.ts'
 import type { RequestHead } from '../../http1/head/head-parser.ts'
@@ -25,7 +25,7 @@ interface RequestConnection extends WritableConnection {
 /** A request on an HTTP/1.1 connection. */
 export class Http1Request implements ClientRequest {
   private readonly connection: RequestConnection
-  private readonly connectionField: Connection
+  private readonly connectionOptions: ConnectionOptions
   private inFlight: InFlight | undefined
   readonly head: ReceivedHead
   readonly expectation: Expectation
@@ -41,9 +41,9 @@ export class Http1Request implements ClientRequest {
 
   constructor(connection: RequestConnection, head: RequestHead, framing: BodyFraming) {
     this.connection = connection
-    this.connectionField = readConnection(head.fields)
-    this.head = receivedHead(head)
-    this.expectation = expectationOf(head)
+    this.connectionOptions = parseConnectionOptions(head.headers)
+    this.head = toReceivedHead(head)
+    this.expectation = parseExpectation(head)
     this.hasBody = framing.kind !== 'none'
     this.body = new Http1RequestBody(connection.socket, !this.hasBody)
     this.response = new Http1ResponseWriter(connection, this)
@@ -54,13 +54,13 @@ export class Http1Request implements ClientRequest {
   }
 
   /** Whether the client wants to keep the connection alive after this request (RFC 9112 §9.3). */
-  get keepsConnection(): boolean {
-    const { close, keepAlive } = this.connectionField
+  get isKeepAlive(): boolean {
+    const { close, keepAlive } = this.connectionOptions
     return this.head.protocol === 'HTTP/1.1' ? !close : keepAlive
   }
 
-  get asksForUpgrade(): boolean {
-    return this.connectionField.upgrade && fieldValue(this.head.fields, 'upgrade') !== undefined
+  get isUpgrade(): boolean {
+    return this.connectionOptions.upgrade && headerValue(this.head.headers, 'upgrade') !== undefined
   }
 
   begin(inFlight: InFlight): void {
@@ -69,7 +69,7 @@ export class Http1Request implements ClientRequest {
   }
 
   replyAndClose(reply: LocalReply): void {
-    this.connection.last()
+    this.connection.disableKeepAlive()
     this.connection.replyAndClose(reply)
   }
 
@@ -103,16 +103,16 @@ export class Http1Request implements ClientRequest {
   }
 }
 
-function expectationOf({ fields }: RequestHead): Expectation {
-  const expected = fieldValue(fields, 'expect')
+function parseExpectation({ headers }: RequestHead): Expectation {
+  const expected = headerValue(headers, 'expect')
   if (expected === undefined) return 'none'
   return expected.toLowerCase() === '100-continue' ? 'continue' : 'unknown'
 }
 
 /** Converts a parsed HTTP/1.x head to the protocol-independent form. */
-export function receivedHead(head: RequestHead): ReceivedHead {
-  const { minorVersion, method, target, fields, lines } = head
-  return { protocol: minorVersion === 0 ? 'HTTP/1.0' : 'HTTP/1.1', method, target, fields, lines }
+export function toReceivedHead(head: RequestHead): ReceivedHead {
+  const { minorVersion, method, target, headers, lines } = head
+  return { protocol: minorVersion === 0 ? 'HTTP/1.0' : 'HTTP/1.1', method, target, headers, lines }
 }
 
 /** How long a client may keep sending a body after it has received the complete response. */
@@ -126,8 +126,8 @@ class Http1RequestBody implements RequestBody, BodyHandler {
   private readonly socket: Socket
   private handler: BodyHandler | undefined
   /** Data that arrived before a handler was attached. */
-  private held: Uint8Array[] = []
-  private trailers: Fields | undefined
+  private buffered: Uint8Array[] = []
+  private trailers: RawHeaders | undefined
   private isDiscarded = false
   isPaused = false
   isComplete: boolean
@@ -139,18 +139,18 @@ class Http1RequestBody implements RequestBody, BodyHandler {
 
   read(handler: BodyHandler): void {
     this.handler = handler
-    const { held, trailers } = this
-    this.held = []
+    const { buffered, trailers } = this
+    this.buffered = []
     this.resume()
     // Deliver as one chunk, because the handler may call `unread` to hand the body to another one.
-    if (held.length > 0) handler.data(Buffer.concat(held))
+    if (buffered.length > 0) handler.data(Buffer.concat(buffered))
     if (trailers !== undefined && this.handler === handler) handler.end(trailers)
   }
 
   /** Detaches the handler and puts `bytes` back at the start of the body for the next handler. */
   unread(bytes: readonly Uint8Array[]): void {
     this.handler = undefined
-    this.held = [...bytes]
+    this.buffered = [...bytes]
   }
 
   pause(): void {
@@ -165,7 +165,7 @@ class Http1RequestBody implements RequestBody, BodyHandler {
 
   discard(): void {
     this.isDiscarded = true
-    this.held = []
+    this.buffered = []
     this.resume()
     setTimeout(() => {
       if (!this.isComplete) this.socket.destroy()
@@ -177,11 +177,11 @@ class Http1RequestBody implements RequestBody, BodyHandler {
   data(bytes: Uint8Array): void {
     if (this.isDiscarded) return
     if (this.handler !== undefined) return this.handler.data(bytes)
-    this.held.push(bytes)
+    this.buffered.push(bytes)
     this.socket.pause()
   }
 
-  end(trailers: Fields): void {
+  end(trailers: RawHeaders): void {
     this.isComplete = true
     if (this.isPaused || this.handler === undefined) this.socket.resume()
     if (this.isDiscarded) return

@@ -1,12 +1,12 @@
 import { STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
 import type { BodyFraming } from '../../http1/body/body-framing.ts'
-import { CHUNK_TAIL, chunkLead, lastChunk } from '../../http1/body/chunked-encoder.ts'
-import { isField, type Fields } from '../../http/fields.ts'
+import { CHUNK_TAIL, formatChunkSize, formatLastChunk } from '../../http1/body/chunked-encoder.ts'
+import { isHeader, type RawHeaders } from '../../http/headers.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import { formatResponseHead } from '../../http1/head/head-writer.ts'
 import { closesConnection, renderReply, type LocalReply } from '../http/local-reply.ts'
-import type { Flushable, TurnFlush } from '../loop/turn-flush.ts'
+import type { Flushable, BatchFlusher } from '../loop/batch-flusher.ts'
 import { abortSocket } from '../socket/abort-socket.ts'
 import type {
   ResponseWriter,
@@ -17,7 +17,7 @@ import type {
 } from './client-request.ts'
 
 /** Larger body chunks are written to the socket immediately, so that it can signal backpressure. */
-const HELD_BYTES_MAX = 4_096
+const BUFFERED_CHUNK_BYTES_MAX = 4_096
 
 /**
  * Above this size the socket is uncorked early, so that window updates keep the upstream sending.
@@ -25,7 +25,7 @@ const HELD_BYTES_MAX = 4_096
 const CORKED_BYTES_MAX = 96 * 1024
 
 /** Output up to this size is copied into one buffer, which is cheaper than several writes. */
-const JOINED_BYTES_MAX = 16 * 1024
+const COALESCED_BYTES_MAX = 16 * 1024
 
 /** The prefix of every response. */
 const VERSION = 'HTTP/1.1'
@@ -33,19 +33,19 @@ const VERSION = 'HTTP/1.1'
 /**
  * The delay before each probe byte. The delays grow because a TCP reset takes one RTT to arrive.
  */
-const PROBE_PAUSES_MS = [10, 10, 30, 100, 300] as const
+const PROBE_DELAYS_MS = [10, 10, 30, 100, 300] as const
 
 /** How the response body is delimited for the client. */
-type Ending = 'none' | 'length' | 'chunked' | 'close'
+type ResponseFraming = 'none' | 'length' | 'chunked' | 'close'
 
 /** The connection that a response is written to. */
 export interface WritableConnection {
   readonly socket: Socket
-  readonly port: { readonly turn: TurnFlush; readonly idleMs: () => number }
+  readonly port: { readonly flusher: BatchFlusher; readonly idleTimeoutMs: () => number }
   /** Whether the connection closes after this response. */
-  readonly closesBehind: boolean
+  readonly closesAfterResponse: boolean
   /** Makes the in-flight request the last one on this connection. */
-  last(): void
+  disableKeepAlive(): void
 }
 
 /** The request that a response belongs to. */
@@ -61,16 +61,16 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
   private readonly connection: WritableConnection
   private readonly request: RespondableRequest
   private handler: ResponseWriterHandler | undefined
-  private ending: Ending = 'none'
-  private pieces: (string | Uint8Array)[] = []
-  private pieceBytes = 0
-  private isDue = false
+  private framingKind: ResponseFraming = 'none'
+  private chunks: (string | Uint8Array)[] = []
+  private chunkBytes = 0
+  private isFlushScheduled = false
   private isEnding = false
   /** How many bytes of the next head `probe` has already sent. */
   private probedBytes = 0
   /** Whether the client is waiting for 100 Continue before it sends its body. */
   private awaitsContinue: boolean
-  hasBegun = false
+  headersSent = false
 
   constructor(connection: WritableConnection, request: RespondableRequest) {
     this.connection = connection
@@ -85,87 +85,87 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
   /** HTTP/1.0 has no 1xx responses (RFC 9110 §15.2). */
   informational(head: ResponseHead): void {
     if (head.status === 100) this.awaitsContinue = false
-    if (this.isOldClient) return
+    if (this.isHttp10) return
     this.addHead(formatResponseHead({ ...head, minorVersion: 1 }))
-    this.flushSoon()
+    this.scheduleFlush()
   }
 
-  head({ status, reason, fields }: ResponseHead, framing: BodyFraming): void {
-    this.ending = this.endingOf(framing)
+  head({ status, reason, headers }: ResponseHead, framing: BodyFraming): void {
+    this.framingKind = this.chooseFraming(framing)
     // Without a 100, the client may send either the body or its next request (RFC 9110 §10.1.1).
-    if (this.awaitsContinue || this.ending === 'close') this.connection.last()
-    this.writeHead(`${VERSION} ${status} ${reason}\r\n`, fields)
-    this.flushSoon()
+    if (this.awaitsContinue || this.framingKind === 'close') this.connection.disableKeepAlive()
+    this.writeHead(`${VERSION} ${status} ${reason}\r\n`, headers)
+    this.scheduleFlush()
   }
 
-  private endingOf({ kind }: BodyFraming): Ending {
+  private chooseFraming({ kind }: BodyFraming): ResponseFraming {
     if (kind === 'none' || kind === 'length') return kind
-    return this.isOldClient ? 'close' : 'chunked'
+    return this.isHttp10 ? 'close' : 'chunked'
   }
 
   /** Skips validation, because response headers were validated when they were parsed. */
-  private writeHead(statusLine: string, fields: Readonly<Fields>): void {
-    this.hasBegun = true
+  private writeHead(statusLine: string, headers: Readonly<RawHeaders>): void {
+    this.headersSent = true
     let text = statusLine
     let hasDate = false
     let hasConnection = false
-    for (let i = 0; i < fields.length; i += 2) {
-      const name = fields[i] as string
+    for (let i = 0; i < headers.length; i += 2) {
+      const name = headers[i] as string
       // Only chunked encoding can carry trailers.
-      if (this.ending !== 'chunked' && isField(name, 'trailer')) continue
-      hasDate ||= isField(name, 'date')
-      hasConnection ||= isField(name, 'connection')
-      text += `${name}: ${fields[i + 1]}\r\n`
+      if (this.framingKind !== 'chunked' && isHeader(name, 'trailer')) continue
+      hasDate ||= isHeader(name, 'date')
+      hasConnection ||= isHeader(name, 'connection')
+      text += `${name}: ${headers[i + 1]}\r\n`
     }
     if (!hasDate) text += `Date: ${new Date().toUTCString()}\r\n`
     if (!hasConnection) text += this.connectionLines()
-    if (this.ending === 'chunked') text += 'Transfer-Encoding: chunked\r\n'
+    if (this.framingKind === 'chunked') text += 'Transfer-Encoding: chunked\r\n'
     this.addHead(`${text}\r\n`)
   }
 
   private connectionLines(): string {
-    if (this.connection.closesBehind) return 'Connection: close\r\n'
-    const idleMs = this.connection.port.idleMs()
+    if (this.connection.closesAfterResponse) return 'Connection: close\r\n'
+    const idleMs = this.connection.port.idleTimeoutMs()
     const keepAlive = 'Connection: keep-alive\r\n'
     return idleMs === 0 ? keepAlive : `${keepAlive}Keep-Alive: timeout=${idleMs / 1_000}\r\n`
   }
 
   data(bytes: Uint8Array): boolean {
-    if (this.ending === 'chunked') {
-      this.add(chunkLead(bytes.length))
+    if (this.framingKind === 'chunked') {
+      this.add(formatChunkSize(bytes.length))
       this.add(bytes)
       this.add(CHUNK_TAIL)
     } else {
       this.add(bytes)
     }
-    if (bytes.length > HELD_BYTES_MAX) this.flushTogether()
-    this.flushSoon()
+    if (bytes.length > BUFFERED_CHUNK_BYTES_MAX) this.flushCorked()
+    this.scheduleFlush()
     return !this.connection.socket.writableNeedDrain
   }
 
   /** Corks the socket, so that several large chunks in one event-loop iteration share a syscall. */
-  private flushTogether(): void {
+  private flushCorked(): void {
     const { socket } = this.connection
     if (socket.writableCorked === 0) socket.cork()
     this.flush()
     if (socket.writableLength > CORKED_BYTES_MAX) socket.uncork()
   }
 
-  end(trailers: Fields): void {
-    if (this.ending === 'chunked') this.add(lastChunk(trailers))
+  end(trailers: RawHeaders): void {
+    if (this.framingKind === 'chunked') this.add(formatLastChunk(trailers))
     this.isEnding = true
-    this.flushSoon()
+    this.scheduleFlush()
   }
 
   sendReply(reply: LocalReply): SentResponse {
-    const { fields, body } = renderReply(reply)
+    const { headers, body } = renderReply(reply)
     const { status } = reply
-    if (this.awaitsContinue || closesConnection(reply)) this.connection.last()
-    this.writeHead(`${VERSION} ${status} ${STATUS_CODES[status] ?? ''}\r\n`, fields)
+    if (this.awaitsContinue || closesConnection(reply)) this.connection.disableKeepAlive()
+    this.writeHead(`${VERSION} ${status} ${STATUS_CODES[status] ?? ''}\r\n`, headers)
     if (this.request.head.method !== 'HEAD') this.add(body)
     this.isEnding = true
-    this.flushSoon()
-    return { status, fields, byteCount: body.length }
+    this.scheduleFlush()
+    return { status, headers, byteCount: body.length }
   }
 
   /**
@@ -175,12 +175,12 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
   abort(): void {
     const { socket } = this.connection
     socket.uncork()
-    if (this.ending === 'close') abortSocket(socket)
+    if (this.framingKind === 'close') abortSocket(socket)
     else socket.destroy()
   }
 
   flushTurn(): void {
-    this.isDue = false
+    this.isFlushScheduled = false
     this.flush()
     this.connection.socket.uncork()
   }
@@ -196,17 +196,17 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
    * which makes the next write fail. A client that is waiting receives the same bytes as without
    * the probe.
    */
-  probe([pauseMs, ...laterMs]: readonly number[] = PROBE_PAUSES_MS): void {
-    if (pauseMs === undefined) return
+  probe([delayMs, ...laterDelaysMs]: readonly number[] = PROBE_DELAYS_MS): void {
+    if (delayMs === undefined) return
     setTimeout(() => {
-      if (this.hasBegun || !this.connection.socket.writable) return
+      if (this.headersSent || !this.connection.socket.writable) return
       // Without a handler, the connection or an upgrade may still write a response directly.
       if (this.handler !== undefined) {
         this.add(VERSION.charAt(this.probedBytes++))
-        this.flushSoon()
+        this.scheduleFlush()
       }
-      this.probe(laterMs)
-    }, pauseMs).unref()
+      this.probe(laterDelaysMs)
+    }, delayMs).unref()
   }
 
   private addHead(text: string): void {
@@ -214,36 +214,36 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
     this.probedBytes = 0
   }
 
-  private get isOldClient(): boolean {
+  private get isHttp10(): boolean {
     return this.request.head.protocol === 'HTTP/1.0'
   }
 
-  private add(piece: string | Uint8Array): void {
-    this.pieces.push(piece)
-    this.pieceBytes += piece.length
+  private add(chunk: string | Uint8Array): void {
+    this.chunks.push(chunk)
+    this.chunkBytes += chunk.length
   }
 
-  private flushSoon(): void {
-    if (this.isDue) return
-    this.isDue = true
-    this.connection.port.turn.add(this)
+  private scheduleFlush(): void {
+    if (this.isFlushScheduled) return
+    this.isFlushScheduled = true
+    this.connection.port.flusher.add(this)
   }
 
   private flush(): void {
-    const { pieces, pieceBytes } = this
+    const { chunks, chunkBytes } = this
     const { socket } = this.connection
-    if (pieces.length === 0 && !this.isEnding) return
-    this.pieces = []
-    this.pieceBytes = 0
+    if (chunks.length === 0 && !this.isEnding) return
+    this.chunks = []
+    this.chunkBytes = 0
     if (!socket.writable) return
-    const sent = this.isEnding ? this.onSent : undefined
-    if (pieceBytes <= JOINED_BYTES_MAX) {
-      socket.write(joined(pieces, pieceBytes), sent)
+    const callback = this.isEnding ? this.onSent : undefined
+    if (chunkBytes <= COALESCED_BYTES_MAX) {
+      socket.write(concatChunks(chunks, chunkBytes), callback)
       return
     }
     socket.cork()
-    for (const piece of pieces) socket.write(piece, 'latin1')
-    if (sent !== undefined) socket.write('', sent)
+    for (const chunk of chunks) socket.write(chunk, 'latin1')
+    if (callback !== undefined) socket.write('', callback)
     socket.uncork()
   }
 
@@ -254,13 +254,13 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
   }
 }
 
-function joined(pieces: readonly (string | Uint8Array)[], byteCount: number): Buffer {
+function concatChunks(chunks: readonly (string | Uint8Array)[], byteCount: number): Buffer {
   const buffer = Buffer.allocUnsafe(byteCount)
   let at = 0
-  for (const piece of pieces) {
-    if (typeof piece === 'string') buffer.write(piece, at, 'latin1')
-    else buffer.set(piece, at)
-    at += piece.length
+  for (const chunk of chunks) {
+    if (typeof chunk === 'string') buffer.write(chunk, at, 'latin1')
+    else buffer.set(chunk, at)
+    at += chunk.length
   }
   return buffer
 }

@@ -9,7 +9,7 @@ import { Http1Request } from './http1-request.ts'
 /** A response with a streamed body. The stream is destroyed if the client disconnects. */
 export interface StreamedReply {
   readonly status: number
-  readonly fields: Readonly<Record<string, string>>
+  readonly headers: Readonly<Record<string, string>>
   readonly stream: Readable
   /** The body length, if known. The stream must not exceed it. */
   readonly byteCount?: number
@@ -20,23 +20,23 @@ export type Reply = LocalReply | StreamedReply
 /**
  * Converts a request head to the shape that node:http uses, for requests that Piko handles itself.
  */
-export function nodeHead({ head, socket }: ClientRequest) {
-  const { method, fields } = head
+export function toNodeHead({ head, socket }: ClientRequest) {
+  const { method, headers: rawHeaders } = head
   const headers = Object.create(null) as IncomingHttpHeaders
-  for (let i = 0; i < fields.length; i += 2) {
-    const name = (fields[i] as string).toLowerCase()
-    const before = headers[name]
-    const value = fields[i + 1] as string
-    headers[name] = before === undefined ? value : `${before as string}, ${value}`
+  for (let i = 0; i < rawHeaders.length; i += 2) {
+    const name = (rawHeaders[i] as string).toLowerCase()
+    const existing = headers[name]
+    const value = rawHeaders[i + 1] as string
+    headers[name] = existing === undefined ? value : `${existing as string}, ${value}`
   }
   const httpVersion = head.protocol.slice('HTTP/'.length)
-  return { method, httpVersion, headers, rawHeaders: [...fields], socket }
+  return { method, httpVersion, headers, rawHeaders: [...rawHeaders], socket }
 }
 
 /** A well-formed request that Piko handles itself. Its properties mirror those of node:http. */
 export class LocalRequest {
   private readonly request: ClientRequest
-  private readonly done = new AbortController()
+  private readonly abortController = new AbortController()
   private readonly deadline: NodeJS.Timeout | undefined
   readonly method: string
   /** Origin-form, or `*` for OPTIONS. */
@@ -46,11 +46,11 @@ export class LocalRequest {
   readonly rawHeaders: string[]
   readonly socket: Socket
   /** Whether the client requests a protocol upgrade. */
-  readonly asksForUpgrade: boolean
+  readonly isUpgrade: boolean
 
   /** `bodyTimeoutMs` is the timeout for receiving the body. */
-  constructor(request: ClientRequest, url: string, bodyMs: number) {
-    const head = nodeHead(request)
+  constructor(request: ClientRequest, url: string, bodyTimeoutMs: number) {
+    const head = toNodeHead(request)
     this.request = request
     this.method = head.method
     this.url = url
@@ -58,9 +58,9 @@ export class LocalRequest {
     this.headers = head.headers
     this.rawHeaders = head.rawHeaders
     this.socket = head.socket
-    this.asksForUpgrade =
-      request instanceof Http1Request && request.asksForUpgrade && !request.hasBody
-    if (!request.body.isComplete) this.deadline = setTimeout(() => this.bodyDue(), bodyMs)
+    this.isUpgrade = request instanceof Http1Request && request.isUpgrade && !request.hasBody
+    if (!request.body.isComplete)
+      this.deadline = setTimeout(() => this.onBodyTimeout(), bodyTimeoutMs)
     request.begin({
       clientDone: () => this.clientDone(),
       reply: (reply) => this.replyAndClose(reply),
@@ -69,7 +69,7 @@ export class LocalRequest {
 
   /** Aborted once the response is sent, the request is rejected, or the client disconnects. */
   get signal(): AbortSignal {
-    return this.done.signal
+    return this.abortController.signal
   }
 
   /**
@@ -79,9 +79,9 @@ export class LocalRequest {
     const { body, expectation, response } = this.request
     if (this.signal.aborted) return 'cut'
     if (expectation === 'continue') {
-      response.informational({ status: 100, reason: 'Continue', minorVersion: 1, fields: [] })
+      response.informational({ status: 100, reason: 'Continue', minorVersion: 1, headers: [] })
     }
-    const pieces: Uint8Array[] = []
+    const chunks: Uint8Array[] = []
     let byteCount = 0
     return new Promise((resolve) => {
       this.signal.addEventListener('abort', () => resolve('cut'))
@@ -89,9 +89,9 @@ export class LocalRequest {
         data: (bytes) => {
           byteCount += bytes.length
           if (byteCount > bytesMax) resolve('too-large')
-          else pieces.push(bytes)
+          else chunks.push(bytes)
         },
-        end: () => resolve(Buffer.concat(pieces)),
+        end: () => resolve(Buffer.concat(chunks)),
       })
     })
   }
@@ -108,20 +108,20 @@ export class LocalRequest {
   /** Sends `reply` unless a response has already started, and closes the connection. */
   replyAndClose(reply: LocalReply): void {
     this.clientDone()
-    if (this.request.response.hasBegun) this.request.response.abort()
+    if (this.request.response.headersSent) this.request.response.abort()
     else this.request.replyAndClose(reply)
   }
 
   private clientDone(): void {
     clearTimeout(this.deadline)
-    this.done.abort()
+    this.abortController.abort()
   }
 
-  private bodyDue(): void {
+  private onBodyTimeout(): void {
     if (!this.request.body.isComplete) this.replyAndClose(ERROR_REPLIES.requestTimeout)
   }
 
-  private async stream({ status, fields, stream, byteCount }: StreamedReply): Promise<void> {
+  private async stream({ status, headers, stream, byteCount }: StreamedReply): Promise<void> {
     const { response } = this.request
     if (this.signal.aborted) return void stream.destroy()
     this.signal.addEventListener('abort', () => stream.destroy())
@@ -133,7 +133,7 @@ export class LocalRequest {
     const framing: BodyFraming =
       byteCount === undefined ? { kind: 'chunked' } : { kind: 'length', bytes: byteCount }
     response.head(
-      { status, reason, minorVersion: 1, fields: [...Object.entries(fields).flat(), ...length] },
+      { status, reason, minorVersion: 1, headers: [...Object.entries(headers).flat(), ...length] },
       isHead ? { kind: 'none' } : framing,
     )
     if (isHead) return response.end([])

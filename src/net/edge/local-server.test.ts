@@ -69,7 +69,7 @@ test('LocalServer: an upgrade request can get a regular response', async () => {
 
 test('LocalServer: a streamed response respects backpressure, and is destroyed when the connection closes', async () => {
   const stream = new PassThrough()
-  const { wire } = await connected(() => ({ status: 200, fields: {}, stream }))
+  const { wire } = await connected(() => ({ status: 200, headers: {}, stream }))
   wire.socket.pause()
   wire.send(get())
   for (let i = 0; i < 1_000; i++) stream.write(Buffer.alloc(64 * 1024))
@@ -81,7 +81,7 @@ test('LocalServer: a streamed response respects backpressure, and is destroyed w
 
 test('LocalServer: a stream that fails midway does not look like a complete response', async () => {
   const stream = new PassThrough()
-  const { wire } = await connected(() => ({ status: 200, fields: {}, stream }))
+  const { wire } = await connected(() => ({ status: 200, headers: {}, stream }))
   wire.send(get())
   stream.write('part')
   await once(wire.socket, 'data')
@@ -92,7 +92,7 @@ test('LocalServer: a stream that fails midway does not look like a complete resp
 test('LocalServer: HEAD gets only the head of a streamed response, and the connection stays usable', async () => {
   const stream = new PassThrough()
   const { wire } = await connected(({ method }) =>
-    method === 'HEAD' ? { status: 200, fields: {}, stream } : localReply(404),
+    method === 'HEAD' ? { status: 200, headers: {}, stream } : localReply(404),
   )
   wire.send(get('HEAD') + get('GET', 'Connection: close\r\n'))
   expect(await wire.rest()).toMatch(/^HTTP\/1.1 200 .*\r\n\r\nHTTP\/1.1 404 /s)

@@ -1,12 +1,12 @@
 import type { Server, Socket } from 'node:net'
-import { DecidingFields, originForm } from '../../http/request-rules.ts'
+import { FramingAndHostHeaders, toOriginForm } from '../../http/request-rules.ts'
 import type { HostPort } from '../../std/host-port.ts'
 import { badRequest, ERROR_REPLIES } from '../http/local-reply.ts'
-import type { LocalReply, ReplyFields } from '../http/local-reply.ts'
-import { PerTurnQueue, throttled } from '../limits/per-turn-queue.ts'
+import type { LocalReply, ReplyHeaders } from '../http/local-reply.ts'
+import { PacedQueue, scheduleThrottled } from '../limits/paced-queue.ts'
 import { InFlightSet } from '../loop/in-flight-set.ts'
-import { TurnFlush } from '../loop/turn-flush.ts'
-import { TurnShare } from '../loop/turn-share.ts'
+import { BatchFlusher } from '../loop/batch-flusher.ts'
+import { LoopQuota } from '../loop/loop-quota.ts'
 import { adoptConnection, boundPort, listen } from '../socket/listen.ts'
 import type { Http1Connection } from './http1-connection.ts'
 import { Http1Connections } from './http1-connections.ts'
@@ -17,7 +17,7 @@ import { violationResponse } from './violation-response.ts'
 
 const HEAD_BYTES_MAX = 16 * 1024
 /** The keep-alive timeout between requests. */
-const IDLE_MS = 5_000
+const IDLE_TIMEOUT_MS = 5_000
 const TICK_MS = 1_000
 
 export interface LocalServerOptions {
@@ -33,8 +33,8 @@ export interface LocalServerOptions {
 
 /** Enforces a port's connection limits. */
 export interface ConnectionGuard {
-  attach(server: Server, silenceMs: () => number): void
-  readonly shareOf: (socket: Socket) => TurnShare
+  attach(server: Server, firstByteTimeoutMs: () => number): void
+  readonly getQuota: (socket: Socket) => LoopQuota
   close(): void
 }
 
@@ -45,13 +45,13 @@ export interface LocalHandler {
    */
   respond(request: LocalRequest): Reply | undefined | Promise<Reply | undefined>
   /** Extra headers for the error responses that the server itself generates. */
-  refusalFields?(): ReplyFields
+  errorHeaders?(): ReplyHeaders
   /** A client sent malformed HTTP. Return true to close its connection without a response. */
   malformed?(socket: Socket): boolean
   /** Reading a request head timed out. */
-  late?(socket: Socket): void
+  headTimedOut?(socket: Socket): void
   /** A client keeps sending data after its head was rejected as too large. */
-  endless?(socket: Socket): void
+  headFlooded?(socket: Socket): void
 }
 
 /**
@@ -71,32 +71,37 @@ export class LocalServer {
     const { timeoutMs, security, guard, handler } = options
     this.options = options
     // Thousands of heads may time out together, and their clients would all reconnect at once.
-    const late = new PerTurnQueue((connection: Http1Connection) => {
+    const timedOut = new PacedQueue((connection: Http1Connection) => {
       if (!connection.isReadingHead) return
-      handler.late?.(connection.socket)
-      connection.replyAndClose(this.refusal(ERROR_REPLIES.requestTimeout))
-    }, throttled)
+      handler.headTimedOut?.(connection.socket)
+      connection.replyAndClose(this.withErrorHeaders(ERROR_REPLIES.requestTimeout))
+    }, scheduleThrottled)
     this.connections = new Http1Connections({
       headBytesMax: HEAD_BYTES_MAX,
-      headMs: () => timeoutMs,
-      idleMs: () => IDLE_MS,
+      headTimeoutMs: () => timeoutMs,
+      idleTimeoutMs: () => IDLE_TIMEOUT_MS,
       isLeaving: () => false,
-      turn: new TurnFlush(),
-      shareOf: (socket) => guard?.shareOf(socket) ?? new TurnShare(),
-      heads: new InFlightSet(),
+      flusher: new BatchFlusher(),
+      getQuota: (socket) => guard?.getQuota(socket) ?? new LoopQuota(),
+      pendingHeads: new InFlightSet(),
       handler: {
-        request: (request) => this.take(request),
-        upgrade: (request) => this.take(request),
+        request: (request) => this.handleRequest(request),
+        upgrade: (request) => this.handleRequest(request),
         malformed: ({ socket, violation }) =>
           handler.malformed?.(socket) === true
             ? undefined
-            : this.refusal(violationResponse(violation.code)),
-        late: (connection) => late.enqueue(connection),
-        endless: (socket) => handler.endless?.(socket),
+            : this.withErrorHeaders(violationResponse(violation.code)),
+        headTimedOut: (connection) => timedOut.enqueue(connection),
+        headFlooded: (socket) => handler.headFlooded?.(socket),
       },
     })
     const http1 = (socket: Socket): void => this.accept(socket)
-    this.server = createSocketServer({ security, handshakeMs: timeoutMs, http1, http2: undefined })
+    this.server = createSocketServer({
+      security,
+      handshakeTimeoutMs: timeoutMs,
+      http1,
+      http2: undefined,
+    })
     guard?.attach(this.server, () => timeoutMs)
   }
 
@@ -117,7 +122,7 @@ export class LocalServer {
   /** Takes over a connection from another port, along with the request already read there. */
   takeOver(connection: Http1Connection, request: Http1Request): void {
     this.connections.add(connection)
-    this.take(request)
+    this.handleRequest(request)
   }
 
   /** Permanently detaches a request's socket. Returns the bytes received after the request. */
@@ -139,9 +144,9 @@ export class LocalServer {
     this.connections.accept(socket)
   }
 
-  private take(request: Http1Request): void {
-    const url = targetOf(request)
-    if (typeof url !== 'string') return request.replyAndClose(this.refusal(url))
+  private handleRequest(request: Http1Request): void {
+    const url = validateRequest(request)
+    if (typeof url !== 'string') return request.replyAndClose(this.withErrorHeaders(url))
     const local = new LocalRequest(request, url, this.options.timeoutMs)
     // Defer until the current chunk is parsed, since the body may turn out to be malformed.
     queueMicrotask(() => void this.serve(local))
@@ -153,21 +158,21 @@ export class LocalServer {
     if (reply !== undefined) request.reply(reply)
   }
 
-  private refusal(reply: LocalReply): LocalReply {
-    return { ...reply, fields: this.options.handler.refusalFields?.() ?? {} }
+  private withErrorHeaders(reply: LocalReply): LocalReply {
+    return { ...reply, headers: this.options.handler.errorHeaders?.() ?? {} }
   }
 }
 
 /** Validates a request. Returns its origin-form target, or an error response. */
-function targetOf({ head, expectation }: Http1Request): string | LocalReply {
-  const { protocol, method, target, fields } = head
+function validateRequest({ head, expectation }: Http1Request): string | LocalReply {
+  const { protocol, method, target, headers } = head
   if (method === 'CONNECT') return badRequest('CONNECT is not supported')
-  const deciding = new DecidingFields()
-  for (let i = 0; i < fields.length; i += 2) {
-    deciding.note(fields[i] as string, fields[i + 1] as string)
+  const framingHeaders = new FramingAndHostHeaders()
+  for (let i = 0; i < headers.length; i += 2) {
+    framingHeaders.record(headers[i] as string, headers[i + 1] as string)
   }
-  const error = deciding.error(protocol === 'HTTP/1.0' ? 0 : 1)
+  const error = framingHeaders.validate(protocol === 'HTTP/1.0' ? 0 : 1)
   if (error !== undefined) return badRequest(error)
   if (expectation === 'unknown') return ERROR_REPLIES.unknownExpectation
-  return originForm(method, target, deciding.host)?.target ?? badRequest('invalid target')
+  return toOriginForm(method, target, framingHeaders.host)?.target ?? badRequest('invalid target')
 }

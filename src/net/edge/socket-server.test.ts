@@ -14,7 +14,7 @@ async function reading(pieces: readonly string[]): Promise<[protocol: string, by
   const read = new Promise<[string, Socket]>((resolve) => (decided = resolve))
   const server = createSocketServer({
     security: undefined,
-    handshakeMs: 0,
+    handshakeTimeoutMs: 0,
     http1: (socket) => decided(['HTTP/1.1', socket]),
     http2: (socket) => decided(['HTTP/2', socket]),
   })

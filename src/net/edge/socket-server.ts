@@ -1,9 +1,9 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, TLSSocket, type Server as TlsServer } from 'node:tls'
-import { replyBytes, badRequest } from '../http/local-reply.ts'
+import { serializeReply, badRequest } from '../http/local-reply.ts'
 import { addFirstStep, readFirstBytes } from '../socket/first-bytes.ts'
 import { inheritPeer } from '../socket/peer-address.ts'
-import { connectionBelow } from '../socket/socket-below-tls.ts'
+import { getUnderlyingSocket } from '../socket/underlying-socket.ts'
 import { type AlpnChallenges, alpnChallengeStep } from '../tls/alpn-challenges.ts'
 import { type HandshakeFailure, handshakeFailure } from '../tls/handshake-failure.ts'
 import type { ServerTls } from '../tls/server-tls.ts'
@@ -12,7 +12,7 @@ import type { ServerTls } from '../tls/server-tls.ts'
 const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n')
 
 /** How long to wait for the rest of a partial preface before falling back to HTTP/1.1. */
-const PREFACE_MS = 2_000
+const PREFACE_TIMEOUT_MS = 2_000
 
 /** A port's TLS configuration, and its callback for failed handshakes. */
 export interface PortSecurity {
@@ -25,7 +25,7 @@ export interface SocketServerOptions {
   /** Enables TLS on the port. */
   readonly security: PortSecurity | undefined
   /** The TLS handshake timeout; 0 sets no limit. */
-  readonly handshakeMs: number
+  readonly handshakeTimeoutMs: number
   readonly http1: (socket: Socket) => void
   /** Undefined if HTTP/2 is disabled on the port. */
   readonly http2: ((socket: Socket) => void) | undefined
@@ -36,7 +36,7 @@ export interface SocketServerOptions {
  * connections, and otherwise by peeking at the first bytes.
  */
 export function createSocketServer(options: SocketServerOptions): Server {
-  const { security, handshakeMs, http1, http2 } = options
+  const { security, handshakeTimeoutMs, http1, http2 } = options
   if (security === undefined) {
     return createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
       if (http2 === undefined) http1(socket)
@@ -46,14 +46,14 @@ export function createSocketServer(options: SocketServerOptions): Server {
   const server = createTlsServer({
     noDelay: true,
     ...security.tls.serverOptions,
-    ...(handshakeMs > 0 && { handshakeTimeout: handshakeMs }),
+    ...(handshakeTimeoutMs > 0 && { handshakeTimeout: handshakeTimeoutMs }),
     ALPNProtocols: http2 === undefined ? ['http/1.1'] : ['h2', 'http/1.1'],
   })
   server.on('secureConnection', (socket) => {
     if (socket instanceof TLSSocket && socket.alpnProtocol === 'h2') http2?.(socket)
     else http1(socket)
   })
-  secure(server, security)
+  configureTls(server, security)
   if (security.challenges) addFirstStep(server, alpnChallengeStep(security.challenges))
   return server
 }
@@ -62,16 +62,18 @@ export function createSocketServer(options: SocketServerOptions): Server {
  * Keeps a TLS server's certificate up to date, handles failed handshakes, and allows half-open
  * connections after the handshake.
  */
-function secure(server: TlsServer, { tls, handshakeFailed }: PortSecurity): void {
+function configureTls(server: TlsServer, { tls, handshakeFailed }: PortSecurity): void {
   server.prependListener('secureConnection', (socket) => {
     inheritPeer(socket)
     socket.allowHalfOpen = true
   })
-  tls.keep(server)
+  tls.register(server)
   server.prependListener('tlsClientError', (error, socket) => {
     const failure = handshakeFailure(error, socket, tls.hadNoCertificate(socket))
     if (failure.isPlain) {
-      connectionBelow(socket)?.write(replyBytes(badRequest('this port speaks TLS: use https')))
+      getUnderlyingSocket(socket)?.write(
+        serializeReply(badRequest('this port speaks TLS: use https')),
+      )
     }
     socket.destroy()
     handshakeFailed(failure)
@@ -82,18 +84,18 @@ function secure(server: TlsServer, { tls, handshakeFailed }: PortSecurity): void
  * Peeks at a connection and calls back as soon as it is known whether it starts with the HTTP/2
  * preface.
  */
-function readPreface(socket: Socket, decided: (isHttp2: boolean) => void): void {
-  let first: Buffer = Buffer.alloc(0)
+function readPreface(socket: Socket, callback: (isHttp2: boolean) => void): void {
+  let received: Buffer = Buffer.alloc(0)
   readFirstBytes(socket, {
-    take: (chunk) => {
-      first = first.length === 0 ? chunk : Buffer.concat([first, chunk])
-      return !isPartOfPreface(first)
+    onChunk: (chunk) => {
+      received = received.length === 0 ? chunk : Buffer.concat([received, chunk])
+      return !isPartialPreface(received)
     },
-    timeoutMs: PREFACE_MS,
-    done: () => decided(first.subarray(0, PREFACE.length).equals(PREFACE)),
+    timeoutMs: PREFACE_TIMEOUT_MS,
+    done: () => callback(received.subarray(0, PREFACE.length).equals(PREFACE)),
   })
 }
 
-function isPartOfPreface(bytes: Buffer): boolean {
+function isPartialPreface(bytes: Buffer): boolean {
   return bytes.length < PREFACE.length && bytes.equals(PREFACE.subarray(0, bytes.length))
 }

@@ -2,19 +2,19 @@ import type { HttpViolationCode } from '../../http1/head/violation.ts'
 import { badRequest, requestError, type LocalReply } from '../http/local-reply.ts'
 
 const MALFORMED = badRequest('malformed request')
-const INVALID_FIELD = badRequest('invalid header field')
+const INVALID_HEADER = badRequest('invalid header field')
 
 /** The error response for each violation. Response-only violations cannot occur here. */
 const RESPONSES = {
   'head-too-large': requestError(431, 'request head too large'),
   'too-many-fields': requestError(431, 'too many header fields'),
   'bare-line-feed': badRequest('a line ends without a carriage return'),
-  'control-character': INVALID_FIELD,
+  'control-character': INVALID_HEADER,
   'bad-request-line': badRequest('invalid request line'),
   'bad-status-line': MALFORMED,
   'bad-version': badRequest('invalid http version'),
-  'bad-field-name': INVALID_FIELD,
-  'folded-line': INVALID_FIELD,
+  'bad-field-name': INVALID_HEADER,
+  'folded-line': INVALID_HEADER,
   'bad-host': badRequest('invalid host'),
   'bad-content-length': badRequest('invalid content-length'),
   'bad-transfer-encoding': badRequest('unsupported transfer-encoding'),

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { browserPage, forClient, isPageNavigation } from './browser-page.ts'
+import { browserPage, negotiateErrorPage, isPageNavigation } from './browser-page.ts'
 import { ERROR_REPLIES, renderReply, requestError } from './local-reply.ts'
 
 const HTML = ['Accept', 'text/html,application/xhtml+xml,*/*;q=0.8']
@@ -24,26 +24,30 @@ test.each([
 })
 
 test('API clients get JSON, and browsers get a page with the same status and headers', () => {
-  const refusal = { ...requestError(429, 'too many requests'), fields: { 'Retry-After': '1' } }
-  expect(forClient(refusal, ['Accept', '*/*'])).toBe(refusal)
-  const page = forClient(refusal, NAVIGATION)
-  const { fields, body } = renderReply(page)
+  const refusal = { ...requestError(429, 'too many requests'), headers: { 'Retry-After': '1' } }
+  expect(negotiateErrorPage(refusal, ['Accept', '*/*'])).toBe(refusal)
+  const page = negotiateErrorPage(refusal, NAVIGATION)
+  const { headers, body } = renderReply(page)
   expect(page).toMatchObject({ status: 429, error: 'too many requests' })
-  expect(fields).toEqual(expect.arrayContaining(['Retry-After', 'text/html; charset=utf-8']))
+  expect(headers).toEqual(expect.arrayContaining(['Retry-After', 'text/html; charset=utf-8']))
   expect(String(body)).toContain('429 Too Many Requests: too many requests')
 })
 
 test('a 401 page keeps the WWW-Authenticate challenge', () => {
   const refusal = requestError(401, 'missing authorization')
-  const basic = { ...refusal, fields: { 'WWW-Authenticate': 'Basic realm="a"' } }
-  expect(forClient(refusal, NAVIGATION).fields?.['WWW-Authenticate']).toBe('Bearer')
-  expect(forClient(basic, NAVIGATION).fields?.['WWW-Authenticate']).toBe('Basic realm="a"')
+  const basic = { ...refusal, headers: { 'WWW-Authenticate': 'Basic realm="a"' } }
+  expect(negotiateErrorPage(refusal, NAVIGATION).headers?.['WWW-Authenticate']).toBe('Bearer')
+  expect(negotiateErrorPage(basic, NAVIGATION).headers?.['WWW-Authenticate']).toBe(
+    'Basic realm="a"',
+  )
 })
 
 test('a page reveals internal addresses only if the JSON response would', () => {
   const failed = { ...ERROR_REPLIES.unreachable, detail: 'dial tcp 10.0.0.7:80' }
-  expect(forClient(failed, NAVIGATION).body).not.toContain('10.0.0.7')
-  expect(forClient({ ...failed, showsDetail: true }, NAVIGATION).body).toContain('10.0.0.7')
+  expect(negotiateErrorPage(failed, NAVIGATION).body).not.toContain('10.0.0.7')
+  expect(negotiateErrorPage({ ...failed, showsDetail: true }, NAVIGATION).body).toContain(
+    '10.0.0.7',
+  )
 })
 
 test('all page content is HTML-escaped', () => {

@@ -1,4 +1,4 @@
-import { type Fields, fieldValue, isField } from '../../http/fields.ts'
+import { type RawHeaders, headerValue, isHeader } from '../../http/headers.ts'
 import { isHost } from '../../http/request-rules.ts'
 import { formatHostPort } from '../../std/host-port.ts'
 import type { SocketAddress } from '../socket/socket-dialer.ts'
@@ -20,7 +20,7 @@ export interface RewrittenService {
 }
 
 /** Returns the Host header that a client would send when calling the service directly. */
-export function ownHost(address: SocketAddress, isTls: boolean): string {
+export function formatServiceHost(address: SocketAddress, isTls: boolean): string {
   if ('path' in address) return 'localhost'
   return formatHostPort(address).replace(isTls ? /:443$/ : /:80$/, '')
 }
@@ -36,8 +36,8 @@ const LOCATION = /^(https?:)?\/\/([^/?#]*)(.*)$/i
 export class HeadRewrite {
   private readonly service: RewrittenService
   private readonly hostHeader: string
-  private readonly requests: HeaderRules
-  private readonly responses: HeaderRules
+  private readonly requestRules: HeaderRules
+  private readonly responseRules: HeaderRules
 
   /** Returns undefined if the settings require no rewriting. */
   static of(settings: HeadRewriteSettings, service: RewrittenService): HeadRewrite | undefined {
@@ -49,59 +49,69 @@ export class HeadRewrite {
   }
 
   private constructor(settings: HeadRewriteSettings, service: RewrittenService) {
-    const unreadable = (reason: string): void =>
+    const onFileError = (reason: string): void =>
       service.logger?.warn('header file is invalid; keeping the previous value', { reason })
     this.service = service
     this.hostHeader = settings.hostHeader
-    this.requests = new HeaderRules(settings.requestHeaders, unreadable)
-    this.responses = new HeaderRules(settings.responseHeaders, unreadable)
+    this.requestRules = new HeaderRules(settings.requestHeaders, onFileError)
+    this.responseRules = new HeaderRules(settings.responseHeaders, onFileError)
   }
 
   /** Returns the request headers to send to the service. */
-  request(method: string, fields: Readonly<Fields>): Fields {
-    const { requests, hostHeader, service } = this
+  request(method: string, headers: Readonly<RawHeaders>): RawHeaders {
+    const { requestRules, hostHeader, service } = this
     // A TRACE response would echo the injected values back to the client (RFC 9110 §9.3.8).
-    const changed = method === 'TRACE' ? requests.without(fields) : requests.apply(fields)
+    const changed = method === 'TRACE' ? requestRules.strip(headers) : requestRules.apply(headers)
     if (hostHeader === 'preserve') return changed
-    return withValues(changed, 'host', () => (hostHeader === 'rewrite' ? service.host : hostHeader))
+    return mapHeaderValues(changed, 'host', () =>
+      hostHeader === 'rewrite' ? service.host : hostHeader,
+    )
   }
 
   /**
    * Returns the response headers for the client. `requestHeaders` are the original, unmodified
    * ones.
    */
-  response(fields: Readonly<Fields>, asked: Readonly<Fields>): Fields {
-    if (this.hostHeader !== 'rewrite') return this.responses.apply(fields)
-    return this.responses.apply(withValues(fields, 'location', (url) => this.publicUrl(url, asked)))
+  response(headers: Readonly<RawHeaders>, requestHeaders: Readonly<RawHeaders>): RawHeaders {
+    if (this.hostHeader !== 'rewrite') return this.responseRules.apply(headers)
+    return this.responseRules.apply(
+      mapHeaderValues(headers, 'location', (url) => this.toPublicUrl(url, requestHeaders)),
+    )
   }
 
   /** Maps a URL that points at the service to its public URL. Other URLs are returned unchanged. */
-  private publicUrl(url: string, asked: Readonly<Fields>): string {
+  private toPublicUrl(url: string, requestHeaders: Readonly<RawHeaders>): string {
     const { host, basePath } = this.service
     const [, scheme = '', authority = '', rest = ''] = LOCATION.exec(url) ?? []
-    const named = authority.replace(scheme.toLowerCase() === 'https:' ? /:443$/ : /:80$/, '')
-    const isOwn = [authority, named].some((text) => text.toLowerCase() === host.toLowerCase())
+    const withoutDefaultPort = authority.replace(
+      scheme.toLowerCase() === 'https:' ? /:443$/ : /:80$/,
+      '',
+    )
+    const isServiceHost = [authority, withoutDefaultPort].some(
+      (text) => text.toLowerCase() === host.toLowerCase(),
+    )
     const path = rest.slice(basePath.length)
-    if (!isOwn || !rest.startsWith(basePath) || !/^(?:$|[/?#])/.test(path)) return url
-    const publicHost = firstOf(asked, 'x-forwarded-host') ?? fieldValue(asked, 'host') ?? ''
+    if (!isServiceHost || !rest.startsWith(basePath) || !/^(?:$|[/?#])/.test(path)) return url
+    const publicHost =
+      firstListItem(requestHeaders, 'x-forwarded-host') ?? headerValue(requestHeaders, 'host') ?? ''
     if (!isHostHeader(publicHost)) return url
-    const publicScheme = firstOf(asked, 'x-forwarded-proto')
-    const isKnown = publicScheme === 'http' || publicScheme === 'https'
-    return `${isKnown ? `${publicScheme}:` : ''}//${publicHost}${path}`
+    const publicScheme = firstListItem(requestHeaders, 'x-forwarded-proto')
+    const isKnownScheme = publicScheme === 'http' || publicScheme === 'https'
+    return `${isKnownScheme ? `${publicScheme}:` : ''}//${publicHost}${path}`
   }
 }
 
 /** Returns the first item of a list header. In a proxy chain, that item describes the client. */
-function firstOf(fields: Readonly<Fields>, lowerName: string): string | undefined {
-  return fieldValue(fields, lowerName)?.split(',', 1)[0]?.trim()
+function firstListItem(headers: Readonly<RawHeaders>, lowerName: string): string | undefined {
+  return headerValue(headers, lowerName)?.split(',', 1)[0]?.trim()
 }
 
-function withValues(
-  fields: Readonly<Fields>,
+function mapHeaderValues(
+  headers: Readonly<RawHeaders>,
   lowerName: string,
   change: (value: string) => string,
-): Fields {
-  return fields.map((text, i) =>
-    i % 2 === 1 && isField(fields[i - 1] as string, lowerName) ? change(text) : text,
+): RawHeaders {
+  return headers.map((text, i) =>
+    i % 2 === 1 && isHeader(headers[i - 1] as string, lowerName) ? change(text) : text,
   )
 }

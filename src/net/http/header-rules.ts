@@ -1,8 +1,8 @@
 import { readFileSync, statSync } from 'node:fs'
-import { FAILURE_FIELD } from '../../protocol/header-fields.ts'
+import { FAILURE_HEADER } from '../../protocol/piko-headers.ts'
 import { isToken } from '../../http/characters.ts'
-import type { Fields } from '../../http/fields.ts'
-import { HOP_BY_HOP_FIELDS } from '../../http/hop-by-hop.ts'
+import type { RawHeaders } from '../../http/headers.ts'
+import { HOP_BY_HOP_HEADERS } from '../../http/hop-by-hop.ts'
 import { describeError } from '../../std/errors.ts'
 
 /** Header modifications to apply to a request or response. */
@@ -15,25 +15,28 @@ export interface HeaderChanges {
 }
 
 /** Headers that rules cannot change: framing, hop-by-hop (RFC 9110 §7.6.1) and loop detection. */
-const FIXED: ReadonlySet<string> = new Set([
-  ...HOP_BY_HOP_FIELDS,
+const RESERVED_HEADERS: ReadonlySet<string> = new Set([
+  ...HOP_BY_HOP_HEADERS,
   'cdn-loop',
   'content-length',
   'expect',
   'te',
   'trailer',
-  FAILURE_FIELD,
+  FAILURE_HEADER,
 ])
 
 const VALUE_BYTES_MAX = 16 * 1024
 /** How long a value from a file is cached before the file is read again. */
-const FILE_AGE_MS = 1_000
+const FILE_CACHE_TTL_MS = 1_000
 
 /** Validates a rule's header name. An invalid name is not echoed, since it could be a secret. */
 export function headerNameError(name: string): string | undefined {
   if (!isToken(name)) return 'a header name is invalid'
-  if (keyOf(name) === 'host') return 'Host cannot be changed here: use the host header setting'
-  return FIXED.has(keyOf(name)) ? `${name} cannot be changed: Piko manages it` : undefined
+  if (normalizeName(name) === 'host')
+    return 'Host cannot be changed here: use the host header setting'
+  return RESERVED_HEADERS.has(normalizeName(name))
+    ? `${name} cannot be changed: Piko manages it`
+    : undefined
 }
 
 /** Validates a header value. The error message never includes the value. */
@@ -58,41 +61,41 @@ export function readHeaderFile(path: string): { value: string } | { error: strin
 
 /** Applies validated HeaderChanges to headers. */
 export class HeaderRules {
-  private readonly dropped: ReadonlySet<string>
+  private readonly strippedNames: ReadonlySet<string>
   private readonly changes: HeaderChanges
-  private readonly unreadable: (error: string) => void
+  private readonly onFileError: (error: string) => void
   /** The last valid value read from each file, by path. */
   private readonly fileValues = new Map<string, string>()
   private lastErrors = ''
-  private readMs = 0
+  private lastReadMs = 0
 
   /** `onFileError` is called when files become invalid. Their last valid values stay in use. */
-  constructor(changes: HeaderChanges, unreadable: (error: string) => void) {
+  constructor(changes: HeaderChanges, onFileError: (error: string) => void) {
     const { set, setFromFile, remove } = changes
-    this.dropped = new Set(
-      [...[...set, ...setFromFile].map(([name]) => name), ...remove].map(keyOf),
+    this.strippedNames = new Set(
+      [...[...set, ...setFromFile].map(([name]) => name), ...remove].map(normalizeName),
     )
     this.changes = changes
-    this.unreadable = unreadable
+    this.onFileError = onFileError
     this.readFiles()
   }
 
   /** Removes all headers that any rule sets or removes. */
-  without(fields: Readonly<Fields>): Fields {
-    const kept: Fields = []
-    for (let i = 0; i < fields.length; i += 2) {
-      const name = fields[i] as string
-      if (!this.dropped.has(keyOf(name))) kept.push(name, fields[i + 1] as string)
+  strip(headers: Readonly<RawHeaders>): RawHeaders {
+    const kept: RawHeaders = []
+    for (let i = 0; i < headers.length; i += 2) {
+      const name = headers[i] as string
+      if (!this.strippedNames.has(normalizeName(name))) kept.push(name, headers[i + 1] as string)
     }
     return kept
   }
 
-  apply(fields: Readonly<Fields>): Fields {
+  apply(headers: Readonly<RawHeaders>): RawHeaders {
     const { set, setFromFile } = this.changes
-    const changed = this.without(fields)
+    const changed = this.strip(headers)
     // Surrounding whitespace is not part of a value, and would make an HTTP/2 message malformed.
     for (const [name, value] of set) changed.push(name, value.trim())
-    if (performance.now() - this.readMs >= FILE_AGE_MS) this.readFiles()
+    if (performance.now() - this.lastReadMs >= FILE_CACHE_TTL_MS) this.readFiles()
     for (const [name, path] of setFromFile) {
       const value = this.fileValues.get(path)
       if (value !== undefined) changed.push(name, value)
@@ -101,7 +104,7 @@ export class HeaderRules {
   }
 
   private readFiles(): void {
-    this.readMs = performance.now()
+    this.lastReadMs = performance.now()
     const errors: string[] = []
     for (const [, path] of this.changes.setFromFile) {
       const read = readHeaderFile(path)
@@ -109,7 +112,7 @@ export class HeaderRules {
       else errors.push(read.error)
     }
     const text = errors.join('; ')
-    if (text !== '' && text !== this.lastErrors) this.unreadable(text)
+    if (text !== '' && text !== this.lastErrors) this.onFileError(text)
     this.lastErrors = text
   }
 }
@@ -118,6 +121,6 @@ export class HeaderRules {
  * Normalizes a header name for comparison. CGI-style servers treat `X_User` like `X-User` (RFC 3875
  * §4.1.18).
  */
-function keyOf(name: string): string {
+function normalizeName(name: string): string {
   return name.toLowerCase().replaceAll(/[^a-z0-9]/g, '-')
 }

@@ -1,5 +1,5 @@
 import { hostname } from 'node:os'
-import { hostNameOf } from '../../std/host-name.ts'
+import { normalizeHost } from '../../std/host-name.ts'
 import { isIpAddress } from '../../std/host-port.ts'
 import { parseDomain } from './host-pattern.ts'
 
@@ -17,17 +17,17 @@ const PRIVATE_SUFFIXES = ['.localhost', '.svc', '.cluster.local', '.internal'] a
 export class HostNames {
   private readonly names: ReadonlySet<string>
   private readonly suffixes: readonly string[]
-  private readonly isAny: boolean
+  private readonly allowsAny: boolean
 
   /**
    * `configured` holds host names, suffixes like `.example.com`, or `*` for any name. `localNames`
    * holds additional names of this machine and its ports.
    */
-  constructor(listed: readonly string[], own: readonly string[] = []) {
-    const all = listed.flatMap((name) => entryOf(name) ?? [])
-    this.isAny = all.includes('*')
+  constructor(configured: readonly string[], localNames: readonly string[] = []) {
+    const all = configured.flatMap((name) => parseEntry(name) ?? [])
+    this.allowsAny = all.includes('*')
     this.suffixes = [...PRIVATE_SUFFIXES, ...all.filter((name) => name.startsWith('.'))]
-    this.names = new Set([...all, ...[hostname(), ...own].map(hostNameOf)])
+    this.names = new Set([...all, ...[hostname(), ...localNames].map(normalizeHost)])
   }
 
   /**
@@ -35,18 +35,18 @@ export class HostNames {
    * name. So are names without a dot, which do not exist in public DNS.
    */
   includes(host: string): boolean {
-    const name = hostNameOf(host)
-    if (this.isAny || !name.includes('.') || isIpAddress(name)) return true
+    const name = normalizeHost(host)
+    if (this.allowsAny || !name.includes('.') || isIpAddress(name)) return true
     return this.names.has(name) || this.suffixes.some((suffix) => name.endsWith(suffix))
   }
 }
 
 /** Whether `text` is a valid entry: a name, a suffix, or `*`. */
 export function isHostPattern(text: string): boolean {
-  return entryOf(text) !== undefined
+  return parseEntry(text) !== undefined
 }
 
-function entryOf(text: string): string | undefined {
+function parseEntry(text: string): string | undefined {
   if (text === '*') return text
   const name = parseDomain(text)
   return name !== undefined && /^\*?\./.test(text) ? `.${name}` : name

@@ -1,15 +1,15 @@
 import {
-  type Declared,
+  type EmptyPolicy,
   defineField,
   type Field,
   type FieldOptions,
-  type Kind,
+  type FieldKind,
 } from '../../config/schema/field.ts'
 import { parseHostPattern } from './host-pattern.ts'
 
 /** A setting that holds a host name or single-level wildcard, normalized by `parseHostPattern`. */
-export function hostPattern(options: FieldOptions<string> & Declared): Field<string> {
-  const kind: Kind<string> = {
+export function hostPattern(options: FieldOptions<string> & EmptyPolicy): Field<string> {
+  const kind: FieldKind<string> = {
     type: 'host',
     allowed: 'a host name such as app.example.com, or *.example.com for the names directly below',
     empty: '',

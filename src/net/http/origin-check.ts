@@ -1,5 +1,5 @@
 import type { IncomingMessage } from 'node:http'
-import { fieldCount, fieldValue, fieldValues, type Fields } from '../../http/fields.ts'
+import { headerCount, headerValue, headerValues, type RawHeaders } from '../../http/headers.ts'
 import type { HostNames } from './host-names.ts'
 import { isLoopback } from '../../std/host-port.ts'
 import { parseHostPattern } from './host-pattern.ts'
@@ -22,11 +22,11 @@ export interface OriginCheckOptions {
   /** The host names of this machine. */
   readonly hosts: HostNames
   /** Called when a request is rejected. */
-  readonly refused: () => void
+  readonly onRejected: () => void
 }
 
 /** Headers added by a reverse proxy. Browsers do not let pages set them. */
-const FORWARDING_FIELDS = ['forwarded', 'x-forwarded-for', 'x-forwarded-host', 'via']
+const FORWARDING_HEADERS = ['forwarded', 'x-forwarded-for', 'x-forwarded-host', 'via']
 
 /**
  * Validates the `Origin` of WebSocket handshakes. Browsers let any page open a WebSocket to any
@@ -44,45 +44,49 @@ export class OriginCheck {
 
   constructor(options: OriginCheckOptions) {
     this.options = options
-    this.allowed = allowedSet(options.allowed)
+    this.allowed = normalizeOrigins(options.allowed)
   }
 
   /** Replaces the list of allowed origins. */
   configure(allowed: readonly string[]): void {
-    this.allowed = allowedSet(allowed)
+    this.allowed = normalizeOrigins(allowed)
   }
 
   /** Returns the reason for rejecting a handshake, or undefined if it is allowed. */
-  refusal(request: PageRequest): string | undefined {
-    const origins = fieldValues(request.rawHeaders, 'origin')
+  validate(request: PageRequest): string | undefined {
+    const origins = headerValues(request.rawHeaders, 'origin')
     if (origins.length === 0 || this.allowed.has('*')) return undefined
     const reason = origins.length > 1 ? 'more than one origin' : this.check(request, origins[0])
-    if (reason !== undefined) this.options.refused()
+    if (reason !== undefined) this.options.onRejected()
     return reason
   }
 
   private check(request: PageRequest, text = ''): string | undefined {
     const origin = parseOrigin(text)
     if (origin !== undefined && this.allowed.has(formatOrigin(origin))) return undefined
-    const isOwn = origin !== undefined && origin.host === hostOf(request, origin.scheme)
-    if (isOwn && !this.isRebound(request, origin.host)) return undefined
-    const advice = `list it in ${this.options.setting} to let its pages in`
-    return `origin ${JSON.stringify(text.slice(0, SHOWN_MAX))} is not allowed: ${advice}`
+    const isSameOrigin =
+      origin !== undefined && origin.host === getRequestHost(request, origin.scheme)
+    if (isSameOrigin && !this.isDnsRebinding(request, origin.host)) return undefined
+    const hint = `list it in ${this.options.setting} to let its pages in`
+    return (
+      `origin ${JSON.stringify(text.slice(0, SHOWN_ORIGIN_LENGTH_MAX))} ` +
+      `is not allowed: ${hint}`
+    )
   }
 
   /**
    * Detects DNS rebinding: a local browser connected over loopback, without a proxy, using a host
    * name that does not belong to this machine.
    */
-  private isRebound({ socket, rawHeaders }: PageRequest, host: string): boolean {
+  private isDnsRebinding({ socket, rawHeaders }: PageRequest, host: string): boolean {
     if (!isLoopback(socket.localAddress ?? '') || this.options.hosts.includes(host)) return false
     return !isForwarded(rawHeaders)
   }
 }
 
 /** Whether the request came through a proxy. */
-export function isForwarded(rawHeaders: Readonly<Fields>): boolean {
-  return FORWARDING_FIELDS.some((name) => fieldCount(rawHeaders, name) > 0)
+export function isForwarded(rawHeaders: Readonly<RawHeaders>): boolean {
+  return FORWARDING_HEADERS.some((name) => headerCount(rawHeaders, name) > 0)
 }
 
 /** Whether `text` is a valid entry: an origin, or `*`. */
@@ -90,7 +94,7 @@ export function isOriginPattern(text: string): boolean {
   return text === '*' || parseOrigin(text) !== undefined
 }
 
-const SHOWN_MAX = 100
+const SHOWN_ORIGIN_LENGTH_MAX = 100
 
 const ORIGIN = /^([a-z][a-z0-9+.-]*):\/\/((?:\[[0-9a-f:.]+\]|[^\s/?#@:[\]*]+)(?::\d{1,5})?)$/i
 
@@ -116,7 +120,7 @@ function formatOrigin({ scheme, host }: Origin): string {
   return `${scheme}://${host}`
 }
 
-function allowedSet(allowed: readonly string[]): ReadonlySet<string> {
+function normalizeOrigins(allowed: readonly string[]): ReadonlySet<string> {
   return new Set(
     allowed.map((text) => {
       const origin = parseOrigin(text)
@@ -129,8 +133,8 @@ function allowedSet(allowed: readonly string[]): ReadonlySet<string> {
  * Returns the normalized Host header. The default port is taken from the page's scheme, because a
  * proxy may have terminated TLS.
  */
-function hostOf({ rawHeaders }: PageRequest, scheme: string): string {
-  return withoutDefaultPort((fieldValue(rawHeaders, 'host') ?? '').toLowerCase(), scheme)
+function getRequestHost({ rawHeaders }: PageRequest, scheme: string): string {
+  return withoutDefaultPort((headerValue(rawHeaders, 'host') ?? '').toLowerCase(), scheme)
 }
 
 function withoutDefaultPort(host: string, scheme: string): string {

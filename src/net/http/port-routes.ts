@@ -1,4 +1,4 @@
-import { PORT_FIELD } from '../../protocol/header-fields.ts'
+import { PORT_HEADER } from '../../protocol/piko-headers.ts'
 import type { LocalReply } from './local-reply.ts'
 
 /** The ports of a node. */
@@ -25,9 +25,9 @@ const DEFAULT_PORTS = { proxy: 8000, upstream: 8001, admin: 8002, gossip: 8003 }
  * the user knows which URL to fix. Returns undefined if the path does not belong to another port.
  */
 export function wrongPortResponse(port: PortName, path: string): LocalReply | undefined {
-  const [, right, users] = ROUTES.find(([route]) => route.test(path)) ?? []
-  if (right === undefined || right === port) return undefined
-  const error = `this is the ${port} port; ${users} the ${portWithDefault(right)}`
+  const [, correctPort, users] = ROUTES.find(([route]) => route.test(path)) ?? []
+  if (correctPort === undefined || correctPort === port) return undefined
+  const error = `this is the ${port} port; ${users} the ${describePort(correctPort)}`
   return { status: 404, error, kind: 'request' }
 }
 
@@ -49,12 +49,12 @@ export function isEnrollmentPath(path: string): boolean {
  * Tags an error response with a header that identifies the proxy port. That port cannot use
  * `wrongPortResponse`, because any path may belong to a service.
  */
-export function ofProxyPort(refusal: LocalReply): LocalReply {
-  return { ...refusal, fields: { ...refusal.fields, [PORT_FIELD]: 'proxy' } }
+export function tagProxyPort(reply: LocalReply): LocalReply {
+  return { ...reply, headers: { ...reply.headers, [PORT_HEADER]: 'proxy' } }
 }
 
 /** Describes a port, for example `upstream port (8001 by default)`. */
-export function portWithDefault(port: PortName): string {
+export function describePort(port: PortName): string {
   return `${port} port (${DEFAULT_PORTS[port]} by default)`
 }
 
@@ -75,14 +75,14 @@ const PROXY_ERRORS: ReadonlySet<string> = new Set([
 /**
  * Infers which port of a node returned an error. Returns undefined if that cannot be determined.
  */
-export function portOfError({
+export function inferPortFromError({
   error,
   isFromProxyPort = false,
 }: {
   readonly error: string | undefined
   readonly isFromProxyPort?: boolean
 }): PortName | undefined {
-  const named = /^this is the (proxy|upstream|admin|gossip) port;/.exec(error ?? '')?.[1]
-  if (named !== undefined) return named as PortName
+  const namedPort = /^this is the (proxy|upstream|admin|gossip) port;/.exec(error ?? '')?.[1]
+  if (namedPort !== undefined) return namedPort as PortName
   return isFromProxyPort || PROXY_ERRORS.has(error ?? '') ? 'proxy' : undefined
 }

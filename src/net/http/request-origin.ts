@@ -18,12 +18,12 @@ export function isLocalRequest({ headers, rawHeaders }: OriginRequest): boolean 
  * Whether a browser sent the request from another origin. Browsers indicate this with
  * `Sec-Fetch-Site` on TLS or local ports, and otherwise with `Origin`. Other clients send neither.
  */
-export function isOfForeignPage({ headers }: OriginRequest): boolean {
+export function isCrossOriginRequest({ headers }: OriginRequest): boolean {
   const { origin, host = '', 'sec-fetch-site': site } = headers
   if (site !== undefined) return site !== 'same-origin' && site !== 'none'
-  return origin !== undefined && hostOf(origin) !== host.toLowerCase()
+  return origin !== undefined && parseOriginHost(origin) !== host.toLowerCase()
 }
 
-function hostOf(origin: string): string | undefined {
+function parseOriginHost(origin: string): string | undefined {
   return URL.canParse(origin) ? new URL(origin).host : undefined
 }

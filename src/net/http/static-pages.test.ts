@@ -42,12 +42,15 @@ test('StaticPages: a matching If-None-Match gets a 304', async () => {
   expect(status).toBe(304)
 })
 
-test.each(['identity', 'gzip;q=0', 'br, gzip'])('StaticPages: negotiates gzip for Accept-Encoding: %s', async (encodings) => {
-  const get = await serve(FILES)
-  const response = await get('', { headers: { 'accept-encoding': encodings } })
-  expect(response.headers.get('content-encoding')).toBe(encodings === 'br, gzip' ? 'gzip' : null)
-  expect(await response.text()).toBe('the page')
-})
+test.each(['identity', 'gzip;q=0', 'br, gzip'])(
+  'StaticPages: negotiates gzip for Accept-Encoding: %s',
+  async (encodings) => {
+    const get = await serve(FILES)
+    const response = await get('', { headers: { 'accept-encoding': encodings } })
+    expect(response.headers.get('content-encoding')).toBe(encodings === 'br, gzip' ? 'gzip' : null)
+    expect(await response.text()).toBe('the page')
+  },
+)
 
 test("StaticPages: a request for another version's asset gets this version's file, uncached", async () => {
   const get = await serve(FILES)

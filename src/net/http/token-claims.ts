@@ -1,4 +1,4 @@
-import { isObject, jsonOf } from '../../std/shape.ts'
+import { isObject, tryParseJson } from '../../std/shape.ts'
 
 /**
  * Returns the claims of a JWT (RFC 7519 §3), or an empty object if it is malformed. The signature
@@ -7,6 +7,6 @@ import { isObject, jsonOf } from '../../std/shape.ts'
 export function unverifiedClaims(token: string): Readonly<Record<string, unknown>> {
   const payload = Buffer.from(token.split('.', 2)[1] ?? '', 'base64url').toString()
   // The verifier skips a byte order mark, so do the same to see identical claims.
-  const claims = jsonOf(payload.replace(/^\uFEFF/, ''))
+  const claims = tryParseJson(payload.replace(/^\uFEFF/, ''))
   return isObject(claims) ? claims : {}
 }

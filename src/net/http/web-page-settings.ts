@@ -4,7 +4,7 @@ import { isHostPattern } from './host-names.ts'
 import { isOriginPattern } from './origin-check.ts'
 
 /** A setting that lists the cross-site origins allowed to open WebSockets to a port. */
-export const allowedOrigins = (opens: string) =>
+export const allowedOrigins = (action: string) =>
   list({
     ifEmpty: 'harmless',
     of: text({
@@ -15,8 +15,8 @@ export const allowedOrigins = (opens: string) =>
     }),
     reload: true,
     help:
-      `Origins that may ${opens}, such as https://app.example.com; * allows any origin. ` +
-        'Same-origin pages and non-browser clients, which send no Origin, are always allowed.',
+      `Origins that may ${action}, such as https://app.example.com; * allows any origin. ` +
+      'Same-origin pages and non-browser clients, which send no Origin, are always allowed.',
   })
 
 /** A setting that lists the allowed Host values of a port. */

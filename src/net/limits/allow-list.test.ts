@@ -2,7 +2,7 @@ import { BlockList } from 'node:net'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { parseTarget } from '../../protocol/target.ts'
-import { allowEntryMistake, AllowList } from './allow-list.ts'
+import { validateAllowEntry, AllowList } from './allow-list.ts'
 
 test.each([
   ['10.0.0.0/24:5432', '10.0.0.255:5432', true],
@@ -34,7 +34,7 @@ test.each([
   ['*.corp.example:443', 'acorp.example:443', false],
   ['10.0.0.7', '10.0.0.7:22', false],
 ])('AllowList: %s matches %s: %s', (entry, target, isListed) => {
-  expect(new AllowList([entry]).lists(parseTarget(target))).toBe(isListed)
+  expect(new AllowList([entry]).matches(parseTarget(target))).toBe(isListed)
 })
 
 test.each([
@@ -61,7 +61,7 @@ test("AllowList: CIDR matching agrees with Node's", () => {
       const oracle = new BlockList()
       oracle.addSubnet(first, length)
       const list = new AllowList([`${first}/${length}:1`])
-      expect(list.lists({ host, port: 1 })).toBe(oracle.check(host))
+      expect(list.matches({ host, port: 1 })).toBe(oracle.check(host))
     }),
   )
 })
@@ -80,5 +80,5 @@ test.each([
   ['0.0.0.0:22', 'no host has'],
   ['localhost:22', 'write 127.0.0.1'],
 ])('validateAllowEntry: rejects %s', (entry, mistake) => {
-  expect(allowEntryMistake(entry)).toContain(mistake)
+  expect(validateAllowEntry(entry)).toContain(mistake)
 })

@@ -1,11 +1,11 @@
 import { parseTargetName } from '../../protocol/target.ts'
 import { type HostPort, parsePort } from '../../std/host-port.ts'
-import { ipBytes } from '../../std/ip-address.ts'
+import { parseIp } from '../../std/ip-address.ts'
 
 /** Describes the entry syntax, for help and error messages. */
-export const ALLOW_FORMS =
+export const ALLOW_ENTRY_SYNTAX =
   'an IP address, CIDR range or host name, followed by ports: 10.0.0.0/24:5432, ' +
-    '[fd00::/64]:8000-8099, db.corp:*, *.corp.example:443'
+  '[fd00::/64]:8000-8099, db.corp:*, *.corp.example:443'
 
 /** A CIDR range as its IP version followed by its prefix bits: `4:00001010` is 10.0.0.0/8. */
 type Prefix = string
@@ -25,10 +25,10 @@ const ENTRY = /^(?:\[([^\]]*:[^\]]*)\]|([^:]+)):(?:\*|(\d+)(?:-(\d+))?)$/
 const LOCAL = ['127.0.0.0/8', '169.254.0.0/16', '::1', 'fe80::/10', 'fd00:ec2::254']
 
 /** Unspecified addresses. The kernel treats 0.0.0.0 and :: as the local machine. */
-const NOWHERE = ['0.0.0.0/8', '::']
+const UNSPECIFIED = ['0.0.0.0/8', '::']
 
-const LOCAL_PREFIXES = LOCAL.map((network) => prefixOf(network) as Prefix)
-const NOWHERE_PREFIXES = NOWHERE.map((network) => prefixOf(network) as Prefix)
+const LOCAL_PREFIXES = LOCAL.map((cidr) => parsePrefix(cidr) as Prefix)
+const UNSPECIFIED_PREFIXES = UNSPECIFIED.map((cidr) => parsePrefix(cidr) as Prefix)
 
 /**
  * An allowlist of the targets (see `parseTarget`) that an agent may dial or a token may request. A
@@ -44,42 +44,49 @@ export class AllowList {
   }
 
   /** Whether an entry matches the target without DNS resolution: an IP by CIDR, a name by name. */
-  lists(target: HostPort): boolean {
+  matches(target: HostPort): boolean {
     const { host, port } = target
-    if (ipBytes(host) !== undefined) return this.permits(target, host)
+    if (parseIp(host) !== undefined) return this.permits(target, host)
     // A wildcard matches exactly one label, as in certificates (RFC 9525 §6.3).
     const wildcard = host.replace(/^[^.]+\./, '*.')
-    return this.entriesOf(port).some(({ name }) => name === host || name === wildcard)
+    return this.entriesForPort(port).some(({ name }) => name === host || name === wildcard)
   }
 
   /** Whether an entry has exactly this name, meaning that the operator chose it, not a caller. */
-  listsExactly({ host, port }: HostPort): boolean {
-    return this.entriesOf(port).some(({ name }) => name === host)
+  matchesExactly({ host, port }: HostPort): boolean {
+    return this.entriesForPort(port).some(({ name }) => name === host)
   }
 
   /** Whether the name could resolve to a permitted address. If not, it is never resolved. */
   mayPermit(target: HostPort): boolean {
-    return this.lists(target) || this.entriesOf(target.port).some(({ name }) => name === undefined)
+    return (
+      this.matches(target) ||
+      this.entriesForPort(target.port).some(({ name }) => name === undefined)
+    )
   }
 
   /** Whether `address`, which is the target's host or one of its resolved IPs, may be dialled. */
   permits(target: HostPort, address: string): boolean {
-    const bits = prefixOf(address)
-    if (bits === undefined || NOWHERE_PREFIXES.some((none) => bits.startsWith(none))) return false
+    const bits = parsePrefix(address)
+    if (
+      bits === undefined ||
+      UNSPECIFIED_PREFIXES.some((unspecified) => bits.startsWith(unspecified))
+    )
+      return false
     const local = LOCAL_PREFIXES.find((prefix) => bits.startsWith(prefix))
     const covers = ({ prefix }: Entry): boolean =>
       prefix !== undefined && bits.startsWith(prefix) && prefix.startsWith(local ?? '')
-    if (this.entriesOf(target.port).some(covers)) return true
-    return local === undefined && ipBytes(target.host) === undefined && this.lists(target)
+    if (this.entriesForPort(target.port).some(covers)) return true
+    return local === undefined && parseIp(target.host) === undefined && this.matches(target)
   }
 
-  private entriesOf(port: number): readonly Entry[] {
+  private entriesForPort(port: number): readonly Entry[] {
     return this.entries.filter(({ firstPort, lastPort }) => firstPort <= port && port <= lastPort)
   }
 }
 
 /** Validates an allowlist entry. Returns an error message, or undefined if it is valid. */
-export function allowEntryMistake(text: string): string | undefined {
+export function validateAllowEntry(text: string): string | undefined {
   const entry = parseEntry(text)
   return typeof entry === 'string' ? entry : undefined
 }
@@ -90,11 +97,14 @@ function parseEntry(text: string): Entry | string {
   if (host === undefined) return 'an entry needs a host and a port'
   const firstPort = first === undefined ? 1 : (parsePort(first) ?? 0)
   const lastPort = last === undefined ? PORT_MAX : (parsePort(last) ?? 0)
-  if (firstPort < 1 || lastPort < firstPort) return 'ports must be between 1 and 65535, with the lower one first'
-  const prefix = prefixOf(host)
+  if (firstPort < 1 || lastPort < firstPort)
+    return 'ports must be between 1 and 65535, with the lower one first'
+  const prefix = parsePrefix(host)
   if (prefix !== undefined) {
-    const isNowhere = NOWHERE_PREFIXES.some((none) => prefix.startsWith(none))
-    return isNowhere ? 'the unspecified address cannot be a target' : { prefix, firstPort, lastPort }
+    const isUnspecified = UNSPECIFIED_PREFIXES.some((unspecified) => prefix.startsWith(unspecified))
+    return isUnspecified
+      ? 'the unspecified address cannot be a target'
+      : { prefix, firstPort, lastPort }
   }
   if (host.includes('/')) return 'a CIDR range must be a network address and a prefix length'
   const wildcard = host.startsWith('*.') ? '*.' : ''
@@ -108,12 +118,12 @@ function parseEntry(text: string): Entry | string {
  * Parses an IP or CIDR range. Returns undefined if it is invalid or has host bits set
  * (10.0.0.7/24).
  */
-function prefixOf(network: string): Prefix | undefined {
-  const [, address = '', written] = /^([^/]+)(?:\/(0|[1-9]\d{0,2}))?$/.exec(network) ?? []
-  const bytes = ipBytes(address)
+function parsePrefix(cidr: string): Prefix | undefined {
+  const [, address = '', prefixLength] = /^([^/]+)(?:\/(0|[1-9]\d{0,2}))?$/.exec(cidr) ?? []
+  const bytes = parseIp(address)
   if (bytes === undefined) return undefined
   const bits = Array.from(bytes, (byte) => byte.toString(2).padStart(8, '0')).join('')
-  const length = Number(written ?? bits.length)
+  const length = Number(prefixLength ?? bits.length)
   if (length > bits.length || bits.includes('1', length)) return undefined
   // Treat IPv4-mapped IPv6 addresses as IPv4 (RFC 4291 §2.5.5.2).
   return `${bytes.length === 4 ? 4 : 6}:${bits.slice(0, length)}`.replace(/^6:0{80}1{16}/, '4:')

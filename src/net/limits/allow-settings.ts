@@ -1,15 +1,15 @@
-import type { Declared, FieldOptions } from '../../config/schema/field.ts'
+import type { EmptyPolicy, FieldOptions } from '../../config/schema/field.ts'
 import { type List, list } from '../../config/schema/section.ts'
 import { text } from '../../config/schema/text-fields.ts'
-import { ALLOW_FORMS, allowEntryMistake } from './allow-list.ts'
+import { ALLOW_ENTRY_SYNTAX, validateAllowEntry } from './allow-list.ts'
 
 /** A setting that holds AllowList entries. */
-export function allowList(options: FieldOptions<readonly string[]> & Declared): List<string> {
+export function allowList(options: FieldOptions<readonly string[]> & EmptyPolicy): List<string> {
   const of = text({
     ifEmpty: 'harmless',
     help: 'Targets.',
-    allowed: ALLOW_FORMS,
-    check: allowEntryMistake,
+    allowed: ALLOW_ENTRY_SYNTAX,
+    check: validateAllowEntry,
   })
   return list({ of, ...options })
 }

@@ -1,29 +1,29 @@
 import type { Socket } from 'node:net'
 import { BoundedMap } from '../../std/bounded-map.ts'
-import type { NetworkSet } from './network-set.ts'
+import type { CidrSet } from './cidr-set.ts'
 import { Tarpit } from './tarpit.ts'
 import { WindowCounter } from '../../std/window-counter.ts'
 
 /** Malformed heads allowed per IP per second. The limit is lower for a recently banned IP. */
-const BROKEN_HEADS_MAX = 20
-const BROKEN_HEADS_MAX_ON_RECORD = 5
+const MALFORMED_HEADS_MAX = 20
+const MALFORMED_HEADS_MAX_ON_PROBATION = 5
 
 /**
  * Invalid tokens allowed per IP per second. This limit is higher, because a client whose token was
  * invalidated by a key rotation keeps retrying for a while. Expired tokens are not counted.
  */
 const BAD_TOKENS_MAX = 100
-const BAD_TOKENS_MAX_ON_RECORD = 25
+const BAD_TOKENS_MAX_ON_PROBATION = 25
 
 export interface BansOptions {
   /** The duration of a first ban; 0 disables bans. */
   readonly banMs: number
   /** Addresses that are never banned. */
-  readonly exempt: NetworkSet
+  readonly exempt: CidrSet
   /** Maximum number of connections kept in the tarpit. Additional ones are closed. */
-  readonly heldMax: number
+  readonly tarpitMax: number
   /** Called for each new ban. */
-  readonly banned?: ((address: string) => void) | undefined
+  readonly onBan?: ((address: string) => void) | undefined
 }
 
 /**
@@ -34,7 +34,7 @@ export class Bans {
   private readonly options: BansOptions
   private banMs: number
   private readonly banList: BanList
-  private readonly brokenHeads = new Strikes()
+  private readonly malformedHeads = new Strikes()
   private readonly badTokens = new Strikes()
   private readonly tarpit: Tarpit
 
@@ -42,14 +42,14 @@ export class Bans {
     this.options = options
     this.banMs = options.banMs
     this.banList = new BanList(options.banMs)
-    this.tarpit = new Tarpit(options.heldMax)
+    this.tarpit = new Tarpit(options.tarpitMax)
   }
 
   /** Applies new limits. Existing bans keep their duration. */
-  configure({ banMs, heldMax }: Pick<BansOptions, 'banMs' | 'heldMax'>): void {
+  configure({ banMs, tarpitMax }: Pick<BansOptions, 'banMs' | 'tarpitMax'>): void {
     this.banMs = banMs
-    this.banList.firstMs = banMs
-    this.tarpit.heldMax = heldMax
+    this.banList.firstBanMs = banMs
+    this.tarpit.heldMax = tarpitMax
   }
 
   /** Bans an IP. Its new connections are tarpitted; existing ones are unaffected. */
@@ -63,31 +63,34 @@ export class Bans {
   }
 
   /** Returns the time remaining on the IP's ban, or 0 if it is not banned. */
-  leftMs(address: string): number {
-    return this.banList.leftMs(address, performance.now())
+  remainingMs(address: string): number {
+    return this.banList.remainingMs(address, performance.now())
   }
 
   /**
    * Records an oversized or malformed head. Returns true if the IP is over the limit and now
    * banned.
    */
-  sentBrokenHead(address: string): boolean {
-    return this.strike(address, this.brokenHeads, [BROKEN_HEADS_MAX, BROKEN_HEADS_MAX_ON_RECORD])
+  recordMalformedHead(address: string): boolean {
+    return this.strike(address, this.malformedHeads, [
+      MALFORMED_HEADS_MAX,
+      MALFORMED_HEADS_MAX_ON_PROBATION,
+    ])
   }
 
   /**
    * Records a token that is malformed or signed with an unknown key. Returns true if the IP is now
    * banned.
    */
-  sentBadToken(address: string): boolean {
-    return this.strike(address, this.badTokens, [BAD_TOKENS_MAX, BAD_TOKENS_MAX_ON_RECORD])
+  recordBadToken(address: string): boolean {
+    return this.strike(address, this.badTokens, [BAD_TOKENS_MAX, BAD_TOKENS_MAX_ON_PROBATION])
   }
 
   /** If the IP is banned, tarpits the connection until the ban expires and returns true. */
-  holds(socket: Socket, address: string): boolean {
-    const leftMs = this.leftMs(address)
-    if (leftMs === 0) return false
-    this.tarpit.hold(socket, leftMs)
+  tarpitIfBanned(socket: Socket, address: string): boolean {
+    const remainingMs = this.remainingMs(address)
+    if (remainingMs === 0) return false
+    this.tarpit.hold(socket, remainingMs)
     return true
   }
 
@@ -103,26 +106,26 @@ export class Bans {
 
   /** Closes all tarpitted connections. */
   close(): void {
-    this.tarpit.empty()
+    this.tarpit.closeAll()
   }
 
   private strike(
     address: string,
     strikes: Strikes,
-    [max, maxOnRecord]: readonly [number, number],
+    [max, maxOnProbation]: readonly [number, number],
   ): boolean {
     if (!this.canBan(address)) return false
     const nowMs = performance.now()
-    const isOnRecord = this.banList.isOnRecord(address, nowMs)
-    if (strikes.note(address, nowMs) <= (isOnRecord ? maxOnRecord : max)) return false
+    const isOnProbation = this.banList.isOnProbation(address, nowMs)
+    if (strikes.record(address, nowMs) <= (isOnProbation ? maxOnProbation : max)) return false
     this.add(address, nowMs)
     return true
   }
 
   private add(address: string, nowMs: number): void {
-    const isNew = this.banList.leftMs(address, nowMs) === 0
+    const isNew = this.banList.remainingMs(address, nowMs) === 0
     this.banList.ban(address, nowMs)
-    if (isNew) this.options.banned?.(address)
+    if (isNew) this.options.onBan?.(address)
   }
 
   private canBan(address: string): boolean {
@@ -131,10 +134,10 @@ export class Bans {
 }
 
 /** Maximum number of tracked IPs. Above it, the oldest ban is evicted. */
-const REMEMBERED_MAX = 10_000
+const TRACKED_MAX = 10_000
 
 /** The longest ban, as a multiple of the first one. */
-const LENGTH_FACTOR_MAX = 8
+const DURATION_FACTOR_MAX = 8
 
 export interface BannedAddress {
   readonly address: string
@@ -143,8 +146,8 @@ export interface BannedAddress {
 }
 
 interface Ban {
-  readonly untilMs: number
-  readonly lengthMs: number
+  readonly expiresAtMs: number
+  readonly durationMs: number
 }
 
 /**
@@ -153,12 +156,12 @@ interface Ban {
  */
 export class BanList {
   /** The duration of a first ban. */
-  firstMs: number
+  firstBanMs: number
   /** Keyed by IP, oldest ban first. */
-  private readonly bans = new BoundedMap<string, Ban>(REMEMBERED_MAX)
+  private readonly bans = new BoundedMap<string, Ban>(TRACKED_MAX)
 
-  constructor(firstMs: number) {
-    this.firstMs = firstMs
+  constructor(firstBanMs: number) {
+    this.firstBanMs = firstBanMs
   }
 
   /**
@@ -166,42 +169,42 @@ export class BanList {
    * ban.
    */
   ban(address: string, nowMs: number): void {
-    if (this.leftMs(address, nowMs) > 0) return
-    const last = this.onRecord(address, nowMs)
-    const lengthMs =
+    if (this.remainingMs(address, nowMs) > 0) return
+    const last = this.findRecentBan(address, nowMs)
+    const durationMs =
       last === undefined
-        ? this.firstMs
-        : Math.min(2 * last.lengthMs, LENGTH_FACTOR_MAX * this.firstMs)
+        ? this.firstBanMs
+        : Math.min(2 * last.durationMs, DURATION_FACTOR_MAX * this.firstBanMs)
     this.bans.delete(address)
-    this.bans.set(address, { untilMs: nowMs + lengthMs, lengthMs })
+    this.bans.set(address, { expiresAtMs: nowMs + durationMs, durationMs })
   }
 
   /** Returns the time remaining on the IP's ban, or 0 if it is not banned. */
-  leftMs(address: string, nowMs: number): number {
-    const { untilMs } = this.onRecord(address, nowMs) ?? { untilMs: 0 }
-    return Math.max(untilMs - nowMs, 0)
+  remainingMs(address: string, nowMs: number): number {
+    const { expiresAtMs } = this.findRecentBan(address, nowMs) ?? { expiresAtMs: 0 }
+    return Math.max(expiresAtMs - nowMs, 0)
   }
 
   all(nowMs: number): BannedAddress[] {
-    return Array.from(this.bans, ([address, { untilMs }]) => ({
+    return Array.from(this.bans, ([address, { expiresAtMs }]) => ({
       address,
-      leftMs: untilMs - nowMs,
-    })).filter(({ leftMs }) => leftMs > 0)
+      leftMs: expiresAtMs - nowMs,
+    })).filter(({ leftMs: remainingMs }) => remainingMs > 0)
   }
 
   lift(address: string, nowMs: number): boolean {
-    const wasBanned = this.leftMs(address, nowMs) > 0
+    const wasBanned = this.remainingMs(address, nowMs) > 0
     this.bans.delete(address)
     return wasBanned
   }
 
-  isOnRecord(address: string, nowMs: number): boolean {
-    return this.onRecord(address, nowMs) !== undefined
+  isOnProbation(address: string, nowMs: number): boolean {
+    return this.findRecentBan(address, nowMs) !== undefined
   }
 
-  private onRecord(address: string, nowMs: number): Ban | undefined {
+  private findRecentBan(address: string, nowMs: number): Ban | undefined {
     const ban = this.bans.get(address)
-    if (ban === undefined || nowMs < ban.untilMs + ban.lengthMs) return ban
+    if (ban === undefined || nowMs < ban.expiresAtMs + ban.durationMs) return ban
     this.bans.delete(address)
     return undefined
   }
@@ -210,11 +213,11 @@ export class BanList {
 /** Counts violations per IP in fixed one-second windows. */
 export class Strikes {
   private readonly counts = new Map<string, number>()
-  private readonly all = new WindowCounter()
+  private readonly window = new WindowCounter()
 
   /** Records a violation and returns the IP's count in the current window. */
-  note(address: string, nowMs: number): number {
-    if (this.all.add(nowMs) === 1) this.counts.clear()
+  record(address: string, nowMs: number): number {
+    if (this.window.add(nowMs) === 1) this.counts.clear()
     const count = (this.counts.get(address) ?? 0) + 1
     this.counts.set(address, count)
     return count

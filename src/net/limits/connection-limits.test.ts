@@ -3,9 +3,13 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import { expect, onTestFinished, test } from 'vitest'
 import { Bans } from './bans.ts'
 import { type ConnectionLimit, ConnectionLimits } from './connection-limits.ts'
-import { NetworkSet } from './network-set.ts'
+import { CidrSet } from './cidr-set.ts'
 
-const PORT = { refusal: 'go away', silenceMs: () => 0, wasSilent: () => {} }
+const PORT = {
+  rejectionResponse: 'go away',
+  firstByteTimeoutMs: () => 0,
+  onFirstByteTimeout: () => {},
+}
 
 interface Limits {
   readonly max: number
@@ -17,13 +21,13 @@ interface Limits {
 async function guarded(given: Limits) {
   const exceeded: ConnectionLimit[] = []
   const server = createServer()
-  const exempt = new NetworkSet(given.exempt ?? [])
-  const bans = new Bans({ banMs: given.banMs ?? 0, exempt, heldMax: 1 })
+  const exempt = new CidrSet(given.exempt ?? [])
+  const bans = new Bans({ banMs: given.banMs ?? 0, exempt, tarpitMax: 1 })
   const limits = new ConnectionLimits({
     ...given,
     exempt,
     bans,
-    exceeded: (limit) => exceeded.push(limit),
+    onExceeded: (limit) => exceeded.push(limit),
   })
   limits.limit(server, PORT)
   server.listen(0, '127.0.0.1')
@@ -120,7 +124,7 @@ test('closing the port closes tarpitted connections', async () => {
 
 test('too many malformed heads trigger a ban', async () => {
   const { bans, exceeded, server } = await guarded({ max: 0, maxPerAddress: 0, banMs: 60_000 })
-  const floods = Array.from({ length: 21 }, () => bans.sentBrokenHead('127.0.0.1'))
+  const floods = Array.from({ length: 21 }, () => bans.recordMalformedHead('127.0.0.1'))
   expect(floods.lastIndexOf(false)).toBe(19)
   expect(floods[20]).toBe(true)
   await come(server)
@@ -130,7 +134,7 @@ test('too many malformed heads trigger a ban', async () => {
 test('fewer malformed heads trigger a ban while the IP is on probation', async () => {
   const { bans } = await guarded({ max: 0, maxPerAddress: 0, banMs: 60_000 })
   bans.ban('127.0.0.1')
-  const floods = Array.from({ length: 6 }, () => bans.sentBrokenHead('127.0.0.1'))
+  const floods = Array.from({ length: 6 }, () => bans.recordMalformedHead('127.0.0.1'))
   expect(floods).toEqual([false, false, false, false, false, true])
 })
 
@@ -141,8 +145,8 @@ test('previously registered connection listeners receive only connections within
   const limits = new ConnectionLimits({
     max: 0,
     maxPerAddress: 1,
-    exempt: new NetworkSet([]),
-    exceeded: () => {},
+    exempt: new CidrSet([]),
+    onExceeded: () => {},
   })
   limits.limit(server, PORT)
   server.listen(0, '127.0.0.1')

@@ -2,12 +2,12 @@ import type { Server, Socket } from 'node:net'
 import { Server as TlsServer } from 'node:tls'
 import type { Bans } from './bans.ts'
 import type { DescriptorReserve } from './descriptor-reserve.ts'
-import type { NetworkSet } from './network-set.ts'
-import { MOVED, whenGone } from '../socket/moved-connection.ts'
+import type { CidrSet } from './cidr-set.ts'
+import { MOVED, onceClosedOrMoved } from '../socket/moved-connection.ts'
 import { peerAddress } from '../socket/peer-address.ts'
 import type { YoungGenerationGc } from '../loop/young-generation-gc.ts'
 import { SilentConnections } from './first-byte-wait.ts'
-import { PerTurnQueue } from './per-turn-queue.ts'
+import { PacedQueue } from './paced-queue.ts'
 
 /**
  * The garbage attributed to each accepted connection. A connection uses about half this much
@@ -33,15 +33,15 @@ export interface ConnectionLimitsOptions {
   /**
    * IPs exempt from the per-IP limit and from bans, such as load balancers and private networks.
    */
-  readonly exempt: NetworkSet
+  readonly exempt: CidrSet
   readonly bans?: Bans
   /** Notified of the garbage that each connection creates. */
   readonly youngGc?: YoungGenerationGc
-  readonly exceeded: (limit: ConnectionLimit, address: string) => void
+  readonly onExceeded: (limit: ConnectionLimit, address: string) => void
 }
 
 /** Takes over a connection that has not been read from. Must call `onClose` when it closes. */
-export type HandOver = (socket: Socket, ended: () => void) => void
+export type HandOver = (socket: Socket, onClose: () => void) => void
 
 /** The per-port settings and callbacks that ConnectionLimits needs. */
 export interface LimitedPort {
@@ -49,24 +49,24 @@ export interface LimitedPort {
   readonly handOver?: HandOver | undefined
 
   /** The raw response for connections over the per-IP limit. Not sent on TLS ports. */
-  readonly refusal: string
+  readonly rejectionResponse: string
   /** The timeout for the first byte of a new connection; 0 disables it. */
-  readonly silenceMs: () => number
+  readonly firstByteTimeoutMs: () => number
   /**
    * Called when the first-byte timeout expires. The connection is closed without a response,
    * because clients often open spare connections.
    */
-  readonly wasSilent: (address: string) => void
+  readonly onFirstByteTimeout: (address: string) => void
   /**
    * Reads the real client address from a load balancer's PROXY protocol header, or closes the
    * connection. `next` is told whether the socket's peer address was replaced.
    */
-  readonly introduce?: Introduction | undefined
+  readonly resolveClient?: ClientResolver | undefined
 }
 
-type BarePort = Pick<LimitedPort, 'handOver' | 'introduce'>
+type RawTcpPort = Pick<LimitedPort, 'handOver' | 'resolveClient'>
 
-export type Introduction = (socket: Socket, next: (isProxied: boolean) => void) => void
+export type ClientResolver = (socket: Socket, next: (isProxied: boolean) => void) => void
 
 /** Limits a port's connections, both in total and per client IP. */
 export class ConnectionLimits {
@@ -81,7 +81,7 @@ export class ConnectionLimits {
   /** Open connections that were moved to another port. The server still counts them. */
   private movedCount = 0
   private emptySinceMs = performance.now()
-  private emptied: (() => void) | undefined
+  private onEmpty: (() => void) | undefined
 
   constructor(options: ConnectionLimitsOptions) {
     this.options = options
@@ -102,10 +102,10 @@ export class ConnectionLimits {
   }
 
   /** Resolves once the port has no open connections. */
-  async untilEmpty(): Promise<void> {
+  async waitUntilEmpty(): Promise<void> {
     if (this.openCount === 0) return
     await new Promise<void>((resolve) => {
-      this.emptied = resolve
+      this.onEmpty = resolve
     })
   }
 
@@ -115,51 +115,53 @@ export class ConnectionLimits {
    * over a limit is closed without reading from it.
    */
   limit(server: Server, port: LimitedPort): void {
-    const { exceeded } = this.options
-    if (port.handOver !== undefined) return this.handOver(server, port.refusal, port.handOver)
+    const { onExceeded } = this.options
+    if (port.handOver !== undefined)
+      return this.handOver(server, port.rejectionResponse, port.handOver)
     this.server = server
     this.limitServer()
-    server.on('drop', (dropped) => exceeded('max_connections', dropped?.remoteAddress ?? ''))
-    const refusal = server instanceof TlsServer ? '' : port.refusal
-    const readers = server.rawListeners('connection')
-    const read = (socket: Socket): void => {
-      for (const reader of readers) reader.call(server, socket)
+    server.on('drop', (dropped) => onExceeded('max_connections', dropped?.remoteAddress ?? ''))
+    const rejectionResponse = server instanceof TlsServer ? '' : port.rejectionResponse
+    const listeners = server.rawListeners('connection')
+    const dispatch = (socket: Socket): void => {
+      for (const listener of listeners) listener.call(server, socket)
     }
-    const accepted = new PerTurnQueue((socket: Socket) => {
-      socket.off('error', destroyIt)
-      if (!socket.destroyed) read(socket)
+    const accepted = new PacedQueue((socket: Socket) => {
+      socket.off('error', destroySocket)
+      if (!socket.destroyed) dispatch(socket)
     })
-    const introduce = port.introduce ?? ((_socket, next) => next(false))
-    const spoke = (socket: Socket): void =>
-      introduce(socket, (isProxied) => {
-        if (!isProxied || this.isWithinLimits(socket, refusal)) accepted.enqueue(socket)
+    const resolveClient = port.resolveClient ?? ((_socket, next) => next(false))
+    const onFirstByte = (socket: Socket): void =>
+      resolveClient(socket, (isProxied) => {
+        if (!isProxied || this.isWithinLimits(socket, rejectionResponse)) accepted.enqueue(socket)
       })
     const silent = new SilentConnections({
-      silenceMs: port.silenceMs,
-      spoke,
-      expired: (socket) => port.wasSilent(peerAddress(socket)),
+      firstByteTimeoutMs: port.firstByteTimeoutMs,
+      onFirstByte,
+      onTimeout: (socket) => port.onFirstByteTimeout(peerAddress(socket)),
     })
     this.silent = silent
     server.removeAllListeners('connection')
     server.on('connection', (socket: Socket) => {
-      if (this.options.reserve?.isTakenBy(socket) === true) return this.closeForReserve(socket)
+      if (this.options.reserve?.isReserved(socket) === true) return this.closeForReserve(socket)
       this.track(socket)
-      socket.once(MOVED, () => this.moved(socket))
-      if (!this.isWithinLimits(socket, refusal)) return
+      socket.once(MOVED, () => this.trackMoved(socket))
+      if (!this.isWithinLimits(socket, rejectionResponse)) return
       this.options.youngGc?.add(CONNECTION_BYTES)
       // A waiting socket may fail before anything else has added an error listener.
-      socket.on('error', destroyIt)
+      socket.on('error', destroySocket)
       silent.add(socket)
     })
   }
 
   /** Applies the limits on a port whose connections are passed, unread, to another process. */
-  private handOver(server: Server, refusal: string, handOver: HandOver): void {
+  private handOver(server: Server, rejectionResponse: string, handOver: HandOver): void {
     Object.assign(server, { pauseOnConnect: true })
     server.removeAllListeners('connection')
     server.on('connection', (socket: Socket): void => {
-      socket.on('error', destroyIt)
-      if (this.admit(socket, server instanceof TlsServer ? '' : refusal)) give(socket, handOver)
+      socket.on('error', destroySocket)
+      if (this.admit(socket, server instanceof TlsServer ? '' : rejectionResponse))
+        transferSocket(socket, handOver)
     })
   }
 
@@ -167,14 +169,14 @@ export class ConnectionLimits {
    * Applies the limits to a raw TCP connection on an additional port, where the client may wait for
    * the server to speak first. Calls `next` if this process should serve the connection.
    */
-  acceptBare(socket: Socket, { handOver, introduce }: BarePort, next: () => void): void {
-    if (this.options.reserve?.isTakenBy(socket) === true) return this.closeForReserve(socket)
-    socket.on('error', destroyIt)
+  acceptRawTcp(socket: Socket, { handOver, resolveClient }: RawTcpPort, next: () => void): void {
+    if (this.options.reserve?.isReserved(socket) === true) return this.closeForReserve(socket)
+    socket.on('error', destroySocket)
     if (!this.admit(socket, '')) return
-    if (handOver !== undefined) return give(socket, handOver)
+    if (handOver !== undefined) return transferSocket(socket, handOver)
     this.options.youngGc?.add(CONNECTION_BYTES)
-    if (introduce === undefined) return next()
-    introduce(socket, (isProxied) => {
+    if (resolveClient === undefined) return next()
+    resolveClient(socket, (isProxied) => {
       if (!isProxied || this.isWithinLimits(socket, '')) next()
     })
   }
@@ -183,14 +185,14 @@ export class ConnectionLimits {
    * Applies all limits to a connection that the server has not limited itself. Returns false if it
    * was refused or tarpitted.
    */
-  admit(socket: Socket, refusal: string): boolean {
+  admit(socket: Socket, rejectionResponse: string): boolean {
     if (this.max > 0 && this.openCount >= this.max) {
-      this.options.exceeded('max_connections', peerAddress(socket))
+      this.options.onExceeded('max_connections', peerAddress(socket))
       socket.destroy()
       return false
     }
     this.track(socket)
-    return this.isWithinLimits(socket, refusal)
+    return this.isWithinLimits(socket, rejectionResponse)
   }
 
   /** Closes connections that have not sent anything yet. Call when the port shuts down. */
@@ -200,14 +202,14 @@ export class ConnectionLimits {
 
   private track(socket: Socket): void {
     this.openCount += 1
-    whenGone(socket, () => {
+    onceClosedOrMoved(socket, () => {
       this.openCount -= 1
       this.emptySinceMs = performance.now()
-      if (this.openCount === 0) this.emptied?.()
+      if (this.openCount === 0) this.onEmpty?.()
     })
   }
 
-  private moved(socket: Socket): void {
+  private trackMoved(socket: Socket): void {
     this.movedCount += 1
     this.limitServer()
     socket.once('close', () => {
@@ -225,36 +227,36 @@ export class ConnectionLimits {
 
   /** Closes a connection that was given one of the reserved file descriptors. */
   private closeForReserve(socket: Socket): void {
-    this.options.exceeded('open_files', peerAddress(socket))
-    socket.on('error', destroyIt)
+    this.options.onExceeded('open_files', peerAddress(socket))
+    socket.on('error', destroySocket)
     socket.destroy()
   }
 
-  private isWithinLimits(socket: Socket, refusal: string): boolean {
+  private isWithinLimits(socket: Socket, rejectionResponse: string): boolean {
     const address = peerAddress(socket)
     if (address === '' || this.options.exempt.includes(address)) return true
-    const { bans, exceeded } = this.options
+    const { bans, onExceeded } = this.options
     const { maxPerAddress } = this
     const count = this.countByAddress.get(address) ?? 0
     if (maxPerAddress > 0 && count >= maxPerAddress) {
-      this.refuse(socket, address, refusal)
+      this.refuse(socket, address, rejectionResponse)
       return false
     }
     this.countByAddress.set(address, count + 1)
-    whenGone(socket, () => this.closed(address))
-    if (bans?.holds(socket, address) !== true) return true
-    exceeded('flood_ban', address)
+    onceClosedOrMoved(socket, () => this.releaseAddress(address))
+    if (bans?.tarpitIfBanned(socket, address) !== true) return true
+    onExceeded('flood_ban', address)
     return false
   }
 
-  private refuse(socket: Socket, address: string, refusal: string): void {
-    this.options.exceeded('max_connections_per_address', address)
+  private refuse(socket: Socket, address: string, rejectionResponse: string): void {
+    this.options.onExceeded('max_connections_per_address', address)
     socket.on('error', () => socket.destroy())
-    if (refusal === '') socket.destroy()
-    else socket.end(refusal, () => socket.destroy())
+    if (rejectionResponse === '') socket.destroy()
+    else socket.end(rejectionResponse, () => socket.destroy())
   }
 
-  private closed(address: string): void {
+  private releaseAddress(address: string): void {
     const count = (this.countByAddress.get(address) ?? 0) - 1
     if (count > 0) this.countByAddress.set(address, count)
     else this.countByAddress.delete(address)
@@ -265,12 +267,12 @@ export class ConnectionLimits {
  * Passes a socket to another process. The connection outlives the local descriptor, so the `close`
  * listeners run only when that process reports the close.
  */
-function give(socket: Socket, handOver: HandOver): void {
-  const watchers = socket.rawListeners('close')
+function transferSocket(socket: Socket, handOver: HandOver): void {
+  const closeListeners = socket.rawListeners('close')
   socket.removeAllListeners('close')
-  handOver(socket, () => watchers.forEach((watcher) => void watcher.call(socket)))
+  handOver(socket, () => closeListeners.forEach((listener) => void listener.call(socket)))
 }
 
-function destroyIt(this: Socket): void {
+function destroySocket(this: Socket): void {
   this.destroy()
 }

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net'
 /** File descriptors reserved so that the admin port keeps working when all others are in use. */
 const RESERVED = 32
 /** With a low limit, at most one in this many descriptors is reserved. */
-const SHARE = 8
+const RESERVE_DIVISOR = 8
 
 /**
  * Detects that the process is about to run out of file descriptors. At the limit, connections are
@@ -12,18 +12,18 @@ const SHARE = 8
  * the lowest free number, so a number near the limit means that almost all are in use.
  */
 export class DescriptorReserve {
-  private readonly first: number
+  private readonly firstReservedFd: number
 
   /** `limit` is the maximum number of file descriptors that the process may open. */
   constructor(limit: number = openFilesLimit()) {
-    this.first = limit - Math.min(RESERVED, Math.floor(limit / SHARE))
+    this.firstReservedFd = limit - Math.min(RESERVED, Math.floor(limit / RESERVE_DIVISOR))
   }
 
   /** Whether the socket's file descriptor is in the reserved range. */
-  isTakenBy(socket: Socket): boolean {
+  isReserved(socket: Socket): boolean {
     // Node has no public API for the descriptor. If it is unavailable, nothing is reserved.
     const { _handle: handle } = socket as Socket & { _handle?: { fd?: number } | null }
-    return (handle?.fd ?? -1) >= this.first
+    return (handle?.fd ?? -1) >= this.firstReservedFd
   }
 }
 

@@ -4,16 +4,16 @@ import { expect, onTestFinished, test } from 'vitest'
 import { SilentConnections } from './first-byte-wait.ts'
 
 /** Starts a server that records the SilentConnections callbacks in order. */
-async function listening(silenceMs: () => number) {
+async function listening(firstByteTimeoutMs: () => number) {
   const told: string[] = []
   let heard = (): void => {}
   const silent = new SilentConnections({
-    silenceMs,
-    spoke: (socket) => {
+    firstByteTimeoutMs,
+    onFirstByte: (socket) => {
       told.push(`spoke ${String(socket.read())}`)
       heard()
     },
-    expired: () => told.push('expired'),
+    onTimeout: () => told.push('expired'),
   })
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     socket.on('error', () => {})

@@ -4,15 +4,15 @@ import type { Socket } from 'node:net'
  * The delay between closing timed-out connections. Closing them all at once would cause a reconnect
  * storm, and a silent connection costs little to keep.
  */
-const EXPIRED_EVERY_MS = 10
+const CLOSE_INTERVAL_MS = 10
 
 export interface SilentConnectionsOptions {
   /** The timeout for a client's first byte; 0 disables it. */
-  readonly silenceMs: () => number
+  readonly firstByteTimeoutMs: () => number
   /** Called when the first bytes arrive. They remain buffered in the socket. */
-  readonly spoke: (socket: Socket) => void
+  readonly onFirstByte: (socket: Socket) => void
   /** Called on timeout, just before the socket is closed. */
-  readonly expired: (socket: Socket) => void
+  readonly onTimeout: (socket: Socket) => void
 }
 
 /**
@@ -23,7 +23,7 @@ export interface SilentConnectionsOptions {
 export class SilentConnections {
   private readonly options: SilentConnectionsOptions
   /** The accept time of each connection, oldest first. */
-  private readonly sinceMs = new Map<Socket, number>()
+  private readonly acceptedAtMs = new Map<Socket, number>()
   private timer: NodeJS.Timeout | undefined
 
   constructor(options: SilentConnectionsOptions) {
@@ -32,42 +32,42 @@ export class SilentConnections {
 
   /** Waits for the first byte on a socket that has no reader yet. */
   add(socket: Socket): void {
-    this.sinceMs.set(socket, performance.now())
-    socket.once('readable', () => this.becameReadable(socket))
-    socket.once('close', () => this.sinceMs.delete(socket))
-    this.timer ??= this.look(this.options.silenceMs())
+    this.acceptedAtMs.set(socket, performance.now())
+    socket.once('readable', () => this.onReadable(socket))
+    socket.once('close', () => this.acceptedAtMs.delete(socket))
+    this.timer ??= this.scheduleExpiry(this.options.firstByteTimeoutMs())
   }
 
   /** Closes the connections that are still silent. */
   close(): void {
-    for (const socket of this.sinceMs.keys()) socket.destroy()
+    for (const socket of this.acceptedAtMs.keys()) socket.destroy()
   }
 
-  private becameReadable(socket: Socket): void {
-    if (!this.sinceMs.delete(socket)) return
+  private onReadable(socket: Socket): void {
+    if (!this.acceptedAtMs.delete(socket)) return
     // EOF also triggers a `readable` event.
-    if (socket.readableLength > 0) this.options.spoke(socket)
+    if (socket.readableLength > 0) this.options.onFirstByte(socket)
     else socket.destroy()
   }
 
-  private look(afterMs: number): NodeJS.Timeout | undefined {
-    if (this.options.silenceMs() === 0) return undefined
-    return setTimeout(() => this.expire(), Math.max(afterMs, EXPIRED_EVERY_MS)).unref()
+  private scheduleExpiry(afterMs: number): NodeJS.Timeout | undefined {
+    if (this.options.firstByteTimeoutMs() === 0) return undefined
+    return setTimeout(() => this.expire(), Math.max(afterMs, CLOSE_INTERVAL_MS)).unref()
   }
 
   private expire(): void {
     this.timer = undefined
-    const [longest] = this.sinceMs
-    const silenceMs = this.options.silenceMs()
+    const [oldest] = this.acceptedAtMs
+    const timeoutMs = this.options.firstByteTimeoutMs()
     // The setting may have changed since the timer was started.
-    if (longest === undefined || silenceMs === 0) return
-    const [socket, sinceMs] = longest
-    const leftMs = silenceMs - (performance.now() - sinceMs)
-    if (leftMs <= 0) {
-      this.sinceMs.delete(socket)
-      this.options.expired(socket)
+    if (oldest === undefined || timeoutMs === 0) return
+    const [socket, acceptedAtMs] = oldest
+    const remainingMs = timeoutMs - (performance.now() - acceptedAtMs)
+    if (remainingMs <= 0) {
+      this.acceptedAtMs.delete(socket)
+      this.options.onTimeout(socket)
       socket.destroy()
     }
-    this.timer = this.look(leftMs)
+    this.timer = this.scheduleExpiry(remainingMs)
   }
 }

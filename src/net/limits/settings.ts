@@ -2,10 +2,10 @@ import type { IfEmpty } from '../../config/schema/field.ts'
 import { integer } from '../../config/schema/number-fields.ts'
 import { list } from '../../config/schema/section.ts'
 import { text } from '../../config/schema/text-fields.ts'
-import { isNetwork } from './network-set.ts'
+import { isIpOrCidr } from './cidr-set.ts'
 
 /** Non-public CIDR ranges, where load balancers, gateways and internal clients live. */
-const PRIVATE_NETWORKS = [
+const PRIVATE_CIDRS = [
   '127.0.0.0/8',
   '10.0.0.0/8',
   '172.16.0.0/12',
@@ -17,7 +17,7 @@ const PRIVATE_NETWORKS = [
 ] as const
 
 /** A setting that holds a list of IP addresses and CIDR ranges. */
-export const networks = (options: {
+export const cidrList = (options: {
   help: string
   ifEmpty: IfEmpty
   default?: readonly string[]
@@ -27,7 +27,7 @@ export const networks = (options: {
     of: text({
       ifEmpty: 'harmless',
       help: 'An IP address or CIDR range.',
-      check: (network) => (isNetwork(network) ? undefined : 'not an address or a network'),
+      check: (cidr) => (isIpOrCidr(cidr) ? undefined : 'not an address or a network'),
     }),
     ...options,
   })
@@ -38,7 +38,8 @@ export const connectionLimitFields = {
     default: 65_536,
     min: 0,
     reload: true,
-    help: 'Maximum open connections on the port; additional ones are closed immediately. 0 means ' +
+    help:
+      'Maximum open connections on the port; additional ones are closed immediately. 0 means ' +
       'no limit.',
   }),
   maxConnectionsPerAddress: integer({
@@ -47,13 +48,13 @@ export const connectionLimitFields = {
     reload: true,
     help: 'Maximum open connections per client IP. 0 means no limit.',
   }),
-  exempt: networks({
+  exempt: cidrList({
     ifEmpty: 'harmless',
-    default: PRIVATE_NETWORKS,
+    default: PRIVATE_CIDRS,
     reload: true,
     help:
       'IP addresses and CIDR ranges exempt from the per-IP limit. Add your load balancers. ' +
-        'Defaults to the private ranges; setting a list replaces them.',
+      'Defaults to the private ranges; setting a list replaces them.',
   }),
 }
 
@@ -65,6 +66,6 @@ export const trustedHopsField = integer({
   reload: true,
   help:
     'Number of trusted_proxies that a request passes through in series, such as 2 for a CDN ' +
-      'in front of a load balancer. The client IP is at most this many entries from the right ' +
-      'of X-Forwarded-For.',
+    'in front of a load balancer. The client IP is at most this many entries from the right ' +
+    'of X-Forwarded-For.',
 })

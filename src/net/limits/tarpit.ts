@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { throttled, PerTurnQueue } from './per-turn-queue.ts'
+import { scheduleThrottled, PacedQueue } from './paced-queue.ts'
 
 /**
  * Holds unwanted connections open for a while without reading or writing. A client that is
@@ -10,19 +10,19 @@ export class Tarpit {
   heldMax: number
   private readonly held = new Set<Socket>()
   /** Paces the closes, because all connections from one IP expire at the same time. */
-  private readonly closing = new PerTurnQueue<Socket>((socket) => socket.destroy(), throttled)
+  private readonly closing = new PacedQueue<Socket>((socket) => socket.destroy(), scheduleThrottled)
 
   constructor(heldMax: number) {
     this.heldMax = heldMax
   }
 
   /** Holds a socket that has no other reader, or closes it immediately if the tarpit is full. */
-  hold(socket: Socket, ms: number): void {
+  hold(socket: Socket, durationMs: number): void {
     socket.pause()
     socket.on('error', () => socket.destroy())
     if (this.held.size >= this.heldMax) return void socket.destroy()
     this.held.add(socket)
-    const release = setTimeout(() => this.closing.enqueue(socket), ms)
+    const release = setTimeout(() => this.closing.enqueue(socket), durationMs)
     socket.once('close', () => {
       clearTimeout(release)
       this.held.delete(socket)
@@ -30,7 +30,7 @@ export class Tarpit {
   }
 
   /** Closes all held connections. */
-  empty(): void {
+  closeAll(): void {
     for (const socket of this.held) socket.destroy()
   }
 }

@@ -17,7 +17,7 @@ const SLICES = 20
 export class CoarseTimer {
   private readonly slices: readonly Set<Ticking>[] = Array.from({ length: SLICES }, () => new Set())
   private nextSlice = 0
-  private nextTicked = 0
+  private tickIndex = 0
   private size = 0
   private timer: NodeJS.Timeout | undefined
 
@@ -29,17 +29,17 @@ export class CoarseTimer {
     this.size += 1
     this.timer ??= setInterval(() => this.tickSlice(), INTERVAL_MS / SLICES).unref()
     return () => {
-      if (slice.delete(member)) this.removed()
+      if (slice.delete(member)) this.onRemoved()
     }
   }
 
   private tickSlice(): void {
     const nowMs = performance.now()
-    for (const member of this.slices[this.nextTicked] as Set<Ticking>) member.tick(nowMs)
-    this.nextTicked = (this.nextTicked + 1) % SLICES
+    for (const member of this.slices[this.tickIndex] as Set<Ticking>) member.tick(nowMs)
+    this.tickIndex = (this.tickIndex + 1) % SLICES
   }
 
-  private removed(): void {
+  private onRemoved(): void {
     this.size -= 1
     if (this.size > 0) return
     clearInterval(this.timer)

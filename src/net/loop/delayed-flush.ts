@@ -1,5 +1,5 @@
 /** An object with pending output that is not urgent. */
-export interface Delaying {
+export interface DelayedFlushable {
   flush(): void
 }
 
@@ -9,24 +9,24 @@ const DELAY_MS = 5
  * Flushes output that could not piggyback on other writes, within a few ms and on one shared timer.
  */
 export class DelayedFlush {
-  private readonly waiting = new Set<Delaying>()
+  private readonly pending = new Set<DelayedFlushable>()
   private timer: NodeJS.Timeout | undefined
   private readonly run = (): void => {
-    for (const delaying of this.waiting) {
-      this.waiting.delete(delaying)
-      delaying.flush()
+    for (const flushable of this.pending) {
+      this.pending.delete(flushable)
+      flushable.flush()
     }
   }
 
   /** The timer restarts when the set becomes non-empty, so it never fires under steady traffic. */
-  add(delaying: Delaying): void {
-    if (this.waiting.size === 0)
+  add(flushable: DelayedFlushable): void {
+    if (this.pending.size === 0)
       this.timer = this.timer?.refresh() ?? setTimeout(this.run, DELAY_MS)
-    this.waiting.add(delaying)
+    this.pending.add(flushable)
   }
 
   /** Cancels the flush, because the output was sent along with another write. */
-  delete(delaying: Delaying): void {
-    this.waiting.delete(delaying)
+  delete(flushable: DelayedFlushable): void {
+    this.pending.delete(flushable)
   }
 }

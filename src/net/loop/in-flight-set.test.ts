@@ -1,12 +1,12 @@
 import fc from 'fast-check'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { InFlightSet, type Timed } from './in-flight-set.ts'
+import { InFlightSet, type WithDeadline } from './in-flight-set.ts'
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'performance'] }))
 afterEach(() => void vi.useRealTimers())
 
-function timed(dueMs = Number.POSITIVE_INFINITY, expired = () => {}): Timed {
-  return { slot: 0, dueMs, expired }
+function timed(deadlineMs = Number.POSITIVE_INFINITY, expired = () => {}): WithDeadline {
+  return { slot: 0, deadlineMs, expired }
 }
 
 test('the set holds the members that were added and not removed, in any order', () => {
@@ -14,9 +14,9 @@ test('the set holds the members that were added and not removed, in any order', 
     fc.property(fc.array(fc.nat(20), { maxLength: 200 }), (picks) => {
       const people = Array.from({ length: 21 }, () => timed())
       const inFlight = new InFlightSet()
-      const model = new Set<Timed>()
+      const model = new Set<WithDeadline>()
       for (const pick of picks) {
-        const person = people[pick] as Timed
+        const person = people[pick] as WithDeadline
         if (model.delete(person)) {
           inFlight.remove(person)
         } else {
@@ -62,7 +62,7 @@ test('an extended deadline is still enforced', () => {
   const member = timed(performance.now() + 300, () => log.push('expired'))
   inFlight.add(member)
   vi.advanceTimersByTime(200)
-  member.dueMs = performance.now() + 300
+  member.deadlineMs = performance.now() + 300
   vi.advanceTimersByTime(250)
   expect(log).toEqual([])
   vi.advanceTimersByTime(250)

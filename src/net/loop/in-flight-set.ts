@@ -1,9 +1,9 @@
 import { SlotSet, type Slotted } from './slot-set.ts'
 
 /** A member of an InFlightSet: an exchange with a deadline. */
-export interface Timed extends Slotted {
+export interface WithDeadline extends Slotted {
   /** The deadline as a `performance.now()` timestamp, or Infinity for none. */
-  dueMs: number
+  deadlineMs: number
   /** Called when the deadline passes, after `deadlineMs` has been reset to Infinity. */
   expired(): void
 }
@@ -16,7 +16,7 @@ const SWEEP_MS = 100
  * per request, which would be created, sorted and cleared but almost never fire. The sweep timer
  * does not keep the process alive.
  */
-export class InFlightSet<T extends Timed> extends SlotSet<T> {
+export class InFlightSet<T extends WithDeadline> extends SlotSet<T> {
   private timer: NodeJS.Timeout | undefined
 
   override add(member: T): void {
@@ -31,9 +31,9 @@ export class InFlightSet<T extends Timed> extends SlotSet<T> {
       return
     }
     const nowMs = performance.now()
-    const late = this.slots.filter(({ dueMs }) => dueMs <= nowMs)
-    for (const member of late) {
-      member.dueMs = Number.POSITIVE_INFINITY
+    const expired = this.slots.filter(({ deadlineMs }) => deadlineMs <= nowMs)
+    for (const member of expired) {
+      member.deadlineMs = Number.POSITIVE_INFINITY
       member.expired()
     }
   }

@@ -2,14 +2,14 @@
  * Returns a function that coalesces synchronous calls, such as one per changed record, into a
  * single call of `action` in a microtask.
  */
-export function oncePerMicrotask(act: () => void): () => void {
-  let isPlanned = false
+export function oncePerMicrotask(action: () => void): () => void {
+  let isScheduled = false
   return () => {
-    if (isPlanned) return
-    isPlanned = true
+    if (isScheduled) return
+    isScheduled = true
     queueMicrotask(() => {
-      isPlanned = false
-      act()
+      isScheduled = false
+      action()
     })
   }
 }

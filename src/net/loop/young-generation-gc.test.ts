@@ -14,5 +14,5 @@ function churn(youngGc: YoungGenerationGc): number {
 }
 
 test('buffers are collected before they pile up', () => {
-  expect(churn(YoungGenerationGc.collected())).toBeLessThan(32)
+  expect(churn(YoungGenerationGc.enable())).toBeLessThan(32)
 })

@@ -38,7 +38,7 @@ export class YoungGenerationGc {
    * Creates an instance that actually triggers collections. For executables only: it sets V8 flags,
    * which a library must not do.
    */
-  static collected(): YoungGenerationGc {
+  static enable(): YoungGenerationGc {
     setFlagsFromString('--expose-gc')
     const collect = runInNewContext('gc') as Collect
     let wasSmall = false

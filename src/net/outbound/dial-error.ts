@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http'
-import { NODE_FIELD, PORT_FIELD } from '../../protocol/header-fields.ts'
+import { NODE_HEADER, PORT_HEADER } from '../../protocol/piko-headers.ts'
 import { CodedError } from '../../std/errors.ts'
-import { isObject, jsonOf } from '../../std/shape.ts'
+import { isObject, tryParseJson } from '../../std/shape.ts'
 
 /**
  * Why a dial failed:
@@ -14,7 +14,7 @@ import { isObject, jsonOf } from '../../std/shape.ts'
 export type DialErrorCode = 'network' | 'status' | 'proxy' | 'aborted'
 
 /** Details of a non-101 response. */
-export interface DialAnswer {
+export interface DialResponse {
   readonly status?: number | undefined
   /** Whether the response identifies a Piko node, as opposed to a proxy in front of it. */
   readonly isFromNode?: boolean
@@ -32,8 +32,12 @@ export class DialError extends CodedError<DialErrorCode> {
   readonly isFromProxyPort: boolean
   readonly error: string | undefined
 
-  constructor(code: DialErrorCode, message: string, answer: DialAnswer & { cause?: unknown } = {}) {
-    const { status, isFromNode = false, isFromProxyPort = false, error, ...options } = answer
+  constructor(
+    code: DialErrorCode,
+    message: string,
+    response: DialResponse & { cause?: unknown } = {},
+  ) {
+    const { status, isFromNode = false, isFromProxyPort = false, error, ...options } = response
     super(code, message, options)
     this.status = status
     this.isFromNode = isFromNode
@@ -50,9 +54,9 @@ const ERROR_BODY_BYTES_MAX = 4_096
  * `401: invalid token`. Also closes the socket, because node:http would release a reusable one and
  * leave it open.
  */
-export async function refusal(response: IncomingMessage): Promise<DialError> {
+export async function readDialError(response: IncomingMessage): Promise<DialError> {
   const status = response.statusCode as number
-  const isFromNode = response.headers[NODE_FIELD] !== undefined
+  const isFromNode = response.headers[NODE_HEADER] !== undefined
   const { socket } = response
   let body = ''
   try {
@@ -65,17 +69,17 @@ export async function refusal(response: IncomingMessage): Promise<DialError> {
   } finally {
     socket.destroy()
   }
-  const error = errorText(body)
-  const answer = { status, isFromNode, isFromProxyPort: namesProxyPort(response), error }
-  return new DialError('status', `${status}: ${error ?? response.statusMessage}`, answer)
+  const error = parseErrorBody(body)
+  const details = { status, isFromNode, isFromProxyPort: isProxyPortResponse(response), error }
+  return new DialError('status', `${status}: ${error ?? response.statusMessage}`, details)
 }
 
-export function namesProxyPort({ headers }: IncomingMessage): boolean {
-  return headers[PORT_FIELD] === 'proxy'
+export function isProxyPortResponse({ headers }: IncomingMessage): boolean {
+  return headers[PORT_HEADER] === 'proxy'
 }
 
 /** Extracts the `error` property from the JSON body of a Piko error response. */
-export function errorText(body: string): string | undefined {
-  const parsed = jsonOf(body)
+export function parseErrorBody(body: string): string | undefined {
+  const parsed = tryParseJson(body)
   return isObject(parsed) && typeof parsed['error'] === 'string' ? parsed['error'] : undefined
 }

@@ -1,5 +1,5 @@
 import { isIP } from 'node:net'
-import { bypassesProxy, isInNetwork } from './no-proxy.ts'
+import { bypassesProxy, isInCidr } from './no-proxy.ts'
 
 /**
  * An HTTP proxy. `variable` is the environment variable it came from, unless a setting chose it.
@@ -29,20 +29,20 @@ export function environmentProxy(
   url: URL,
   env: Environment,
 ): ProxyChoice | UnusableProxy | undefined {
-  if (isThisMachine(url) || bypassesProxy(url, noProxyOf(env))) return undefined
+  if (isLoopbackHost(url) || bypassesProxy(url, getNoProxy(env))) return undefined
   const isSecure = url.protocol === 'https:' || url.protocol === 'wss:'
-  const own = isSecure ? ['HTTPS_PROXY', 'https_proxy'] : ['HTTP_PROXY', 'http_proxy']
+  const schemeVariables = isSecure ? ['HTTPS_PROXY', 'https_proxy'] : ['HTTP_PROXY', 'http_proxy']
   const isCgi = (env['REQUEST_METHOD'] ?? '') !== ''
-  const names = own.filter((name) => !(isCgi && name === 'HTTP_PROXY'))
+  const names = schemeVariables.filter((name) => !(isCgi && name === 'HTTP_PROXY'))
   const variable = [...names, 'ALL_PROXY', 'all_proxy'].find((name) => (env[name] ?? '') !== '')
   if (variable === undefined) return undefined
   const proxy = parseProxy(env[variable] as string)
   if (proxy !== undefined) return { url: proxy, variable }
-  return own.includes(variable) ? { unusable: variable } : undefined
+  return schemeVariables.includes(variable) ? { unusable: variable } : undefined
 }
 
 /** Returns the NO_PROXY list from the environment. */
-export function noProxyOf(env: Environment): string | undefined {
+export function getNoProxy(env: Environment): string | undefined {
   return env['NO_PROXY'] || env['no_proxy']
 }
 
@@ -53,8 +53,8 @@ function parseProxy(value: string): URL | undefined {
   return url?.protocol === 'http:' || url?.protocol === 'https:' ? url : undefined
 }
 
-function isThisMachine({ hostname }: URL): boolean {
+function isLoopbackHost({ hostname }: URL): boolean {
   const host = hostname.replace(/^\[|\]$/g, '')
   if (isIP(host) === 0) return host === 'localhost' || host.endsWith('.localhost')
-  return isInNetwork(host, '127.0.0.0/8') || isInNetwork(host, '::1/128')
+  return isInCidr(host, '127.0.0.0/8') || isInCidr(host, '::1/128')
 }

@@ -5,7 +5,7 @@ import { urlToHttpOptions } from 'node:url'
 import { toError } from '../../std/errors.ts'
 import { VERSION } from '../../std/version.ts'
 import { ClientTls } from '../tls/client-tls.ts'
-import { newTlsConnection } from '../tls/new-tls-connection.ts'
+import { skipFirstPendingReadCheck } from '../tls/pending-read-check.ts'
 import type { SocketDialer } from '../socket/socket-dialer.ts'
 
 /** Options for connecting to a URL's host. */
@@ -26,30 +26,36 @@ export type CreateConnection = Required<Pick<RequestOptions, 'createConnection'>
  * handshakes and proxy CONNECTs. TLS is handled by the connection, so node:http works for every
  * scheme.
  */
-export function beginRequest(url: URL, options: RequestOptions & CreateConnection): ClientRequest {
+export function createRequest(url: URL, options: RequestOptions & CreateConnection): ClientRequest {
   // Without an agent, node:http has no default port and would send `Host: name:80` for https.
   const defaultPort = isSecure(url.protocol) ? 443 : 80
-  const begun = request({ ...urlToHttpOptions(url), protocol: 'http:', defaultPort, ...options })
+  const clientRequest = request({
+    ...urlToHttpOptions(url),
+    protocol: 'http:',
+    defaultPort,
+    ...options,
+  })
   // Web application firewalls reject requests without a User-Agent (RFC 9110 §10.1.5).
-  if (!begun.hasHeader('user-agent')) begun.setHeader('User-Agent', `piko/${VERSION}`)
-  return begun
+  if (!clientRequest.hasHeader('user-agent'))
+    clientRequest.setHeader('User-Agent', `piko/${VERSION}`)
+  return clientRequest
 }
 
 /** Connects to the target directly, without a proxy. */
 export function directConnection(target: ConnectionTarget): CreateConnection {
   const { url, socketPath: path, dialer, signal } = target
   return {
-    createConnection: (_options, created) => {
-      const address = path === undefined ? { host: hostOf(url), port: portOf(url) } : { path }
+    createConnection: (_options, onCreated) => {
+      const address = path === undefined ? { host: getHost(url), port: getPort(url) } : { path }
       const cancel = dialer.dial(address, { noDelay: true }, (outcome) => {
         signal.removeEventListener('abort', abort)
-        if (outcome instanceof Socket) created(null, secured(outcome, target))
-        else created(outcome, new Socket())
+        if (outcome instanceof Socket) callback(null, wrapInTls(outcome, target))
+        else callback(outcome, new Socket())
       })
       // A destroyed request emits its error only after this callback has been called.
       const abort = (): void => {
         cancel()
-        created(toError(signal.reason), new Socket())
+        callback(toError(signal.reason), new Socket())
       }
       signal.addEventListener('abort', abort, { once: true })
       return undefined
@@ -58,34 +64,34 @@ export function directConnection(target: ConnectionTarget): CreateConnection {
 }
 
 /** Uses a socket that the caller opens, for example through a proxy. */
-export function connectionBy(
+export function customConnection(
   open: () => Promise<Socket>,
   target: Pick<ConnectionTarget, 'url' | 'tls'>,
 ): CreateConnection {
   return {
-    createConnection: (_options, created) => {
+    createConnection: (_options, onCreated) => {
       open().then(
-        (socket) => created(null, secured(socket, target)),
-        (error: unknown) => created(toError(error), new Socket()),
+        (socket) => onCreated(null, wrapInTls(socket, target)),
+        (error: unknown) => onCreated(toError(error), new Socket()),
       )
       return undefined
     },
   }
 }
 
-export function portOf({ protocol, port }: URL): number {
+export function getPort({ protocol, port }: URL): number {
   if (port !== '') return Number(port)
   return isSecure(protocol) ? 443 : 80
 }
 
-function hostOf({ hostname }: URL): string {
+function getHost({ hostname }: URL): string {
   return hostname.replace(/^\[|\]$/g, '')
 }
 
-function secured(socket: Socket, { url, tls }: Pick<ConnectionTarget, 'url' | 'tls'>): Socket {
+function wrapInTls(socket: Socket, { url, tls }: Pick<ConnectionTarget, 'url' | 'tls'>): Socket {
   if (!isSecure(url.protocol)) return socket
-  const options = (tls ?? new ClientTls()).connectOptions(hostOf(url))
-  return newTlsConnection(connectTls({ ...options, socket }))
+  const options = (tls ?? new ClientTls()).connectOptions(getHost(url))
+  return skipFirstPendingReadCheck(connectTls({ ...options, socket }))
 }
 
 function isSecure(protocol: string): boolean {

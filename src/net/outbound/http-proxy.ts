@@ -2,7 +2,7 @@ import { Socket } from 'node:net'
 import { unescape } from 'node:querystring'
 import { assert } from '../../std/assert.ts'
 import type { ProxyChoice } from './environment-proxy.ts'
-import { beginRequest, directConnection, portOf } from './http-connection.ts'
+import { createRequest, directConnection, getPort } from './http-connection.ts'
 import type { SocketDialer } from '../socket/socket-dialer.ts'
 import { DialError } from './dial-error.ts'
 
@@ -22,12 +22,12 @@ export async function connectThroughProxy(
   { dialer, signal }: ProxyDial,
 ): Promise<Socket> {
   const { url: proxyUrl } = proxy
-  const authority = authorityOf(target)
+  const authority = formatAuthority(target)
   // Strip the URL's credentials: they belong in Proxy-Authorization, not Authorization.
-  const request = beginRequest(new URL(proxyUrl.origin), {
+  const request = createRequest(new URL(proxyUrl.origin), {
     method: 'CONNECT',
     path: authority,
-    headers: { Host: authority, ...credentials(proxyUrl) },
+    headers: { Host: authority, ...proxyAuthHeaders(proxyUrl) },
     ...directConnection({ url: proxyUrl, dialer, signal }),
     signal,
   })
@@ -40,31 +40,31 @@ export async function connectThroughProxy(
         return resolve(socket)
       }
       socket.destroy()
-      const message = `${proxyName(proxy)}: ${statusCode}: ${statusMessage}`
+      const message = `${describeProxy(proxy)}: ${statusCode}: ${statusMessage}`
       return reject(new DialError('proxy', message, { status: statusCode }))
     })
     request.on('error', (cause) => {
-      reject(new DialError('network', `no answer from ${proxyName(proxy)}`, { cause }))
+      reject(new DialError('network', `no answer from ${describeProxy(proxy)}`, { cause }))
     })
     request.end()
   })
 }
 
 /** Describes a proxy without its credentials, for example `proxy squid:3128 (HTTPS_PROXY)`. */
-export function proxyName({ url, variable }: ProxyChoice): string {
+export function describeProxy({ url, variable }: ProxyChoice): string {
   return `proxy ${url.host}${variable === undefined ? '' : ` (${variable})`}`
 }
 
 /** CONNECT needs the port, even if it is the default of the scheme (RFC 9110 §9.3.6). */
-function authorityOf(url: URL): string {
-  return `${url.hostname}:${portOf(url)}`
+function formatAuthority(url: URL): string {
+  return `${url.hostname}:${getPort(url)}`
 }
 
 /**
  * Builds the Basic auth header (RFC 7617 §2). The URL's user and password are percent-decoded; a
  * stray `%` is kept.
  */
-function credentials({ username, password }: URL): Record<string, string> {
+function proxyAuthHeaders({ username, password }: URL): Record<string, string> {
   if (username === '' && password === '') return {}
   const pair = `${unescape(username)}:${unescape(password)}`
   return { 'Proxy-Authorization': `Basic ${Buffer.from(pair).toString('base64')}` }

@@ -2,8 +2,13 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { beginRequest } from './http-connection.ts'
-import { keptConnections, readText, sendRequest, type OutboundRequest } from './http-request.ts'
+import { createRequest } from './http-connection.ts'
+import {
+  createKeepAliveAgent,
+  readText,
+  sendRequest,
+  type OutboundRequest,
+} from './http-request.ts'
 
 /** Starts a server, and returns a function that sends it a request. */
 async function serve(
@@ -24,7 +29,7 @@ test.each([
   ['https://piko.test:80', 'piko.test:80'],
   ['http://[::1]:8001', '[::1]:8001'],
 ])('createRequest: the Host header for %s is %s', (url, host) => {
-  const request = beginRequest(new URL(url), { createConnection: () => undefined })
+  const request = createRequest(new URL(url), { createConnection: () => undefined })
   expect(request.getHeader('host')).toBe(host)
 })
 
@@ -38,7 +43,7 @@ test('sendRequest: sets Content-Length on a DELETE with a body, and sends the pa
 
 test('sendRequest: reuses connections only with a keep-alive agent', async () => {
   const send = await serve(({ socket }, response) => response.end(String(socket.remotePort)))
-  const connections = keptConnections()
+  const connections = createKeepAliveAgent()
   const kept = await readText(await send({ connections }), 100)
   expect(await readText(await send({ connections }), 100)).toBe(kept)
   expect(await readText(await send(), 100)).not.toBe(kept)
@@ -62,8 +67,8 @@ test('readText: accepts a body up to the limit and rejects a larger one', async 
 test.each([
   [{}, /^piko\/\d+\.\d+/],
   [{ headers: { 'User-Agent': 'own' } }, /^own$/],
-  [{ isOfClient: true }, /^none$/],
-  [{ isOfClient: true, headers: { 'user-agent': 'curl' } }, /^curl$/],
+  [{ isOnBehalfOfClient: true }, /^none$/],
+  [{ isOnBehalfOfClient: true, headers: { 'user-agent': 'curl' } }, /^curl$/],
 ])('sendRequest: the User-Agent of %j is %s', async (request, expected) => {
   const send = await serve(({ headers }, response) => response.end(headers['user-agent'] ?? 'none'))
   expect(await readText(await send(request), 100)).toMatch(expected)

@@ -1,5 +1,5 @@
 import { Agent, type IncomingMessage, type OutgoingHttpHeaders } from 'node:http'
-import { beginRequest, type CreateConnection } from './http-connection.ts'
+import { createRequest, type CreateConnection } from './http-connection.ts'
 import { routeTo, type RouteTarget } from './route.ts'
 
 /** An outgoing HTTP request made by Piko. */
@@ -15,7 +15,7 @@ export interface OutboundRequest extends RouteTarget {
   /** A pool from `createKeepAliveAgent`. By default, each request uses a new connection. */
   readonly connections?: Agent
   /** The request is made on behalf of a client, so Piko's `User-Agent` is not added. */
-  readonly isOfClient?: boolean
+  readonly isOnBehalfOfClient?: boolean
   /** Maximum response head size. Defaults to Node's 16 KiB. */
   readonly headBytesMax?: number
 }
@@ -33,9 +33,14 @@ export async function sendRequest(request: OutboundRequest): Promise<IncomingMes
   const { connection } = routeTo(request, signal)
   const options = { ...connection, ...(path !== undefined && { path }), method, headers, signal }
   return new Promise((resolve, reject) => {
-    const begun = beginRequest(url, { ...options, agent, maxHeaderSize: request.headBytesMax })
-    if (request.isOfClient === true && !('user-agent' in headers)) begun.removeHeader('user-agent')
-    begun.once('response', resolve).on('error', reject).end(body)
+    const clientRequest = createRequest(url, {
+      ...options,
+      agent,
+      maxHeaderSize: request.headBytesMax,
+    })
+    if (request.isOnBehalfOfClient === true && !('user-agent' in headers))
+      clientRequest.removeHeader('user-agent')
+    clientRequest.once('response', resolve).on('error', reject).end(body)
   })
 }
 
@@ -51,22 +56,22 @@ export async function readBytes(
   body: AsyncIterable<Uint8Array>,
   bytesMax: number,
 ): Promise<Buffer> {
-  const pieces: Uint8Array[] = []
+  const chunks: Uint8Array[] = []
   let byteLength = 0
-  for await (const piece of body) {
-    byteLength += piece.length
+  for await (const chunk of body) {
+    byteLength += chunk.length
     if (byteLength > bytesMax) throw new Error('the response is too large')
-    pieces.push(piece)
+    chunks.push(chunk)
   }
-  return Buffer.concat(pieces)
+  return Buffer.concat(chunks)
 }
 
 /** Creates a keep-alive connection pool. Idle connections stay open until `destroy` is called. */
-export function keptConnections(idleMax = 1): Agent {
+export function createKeepAliveAgent(idleMax = 1): Agent {
   const agent = new Agent({ keepAlive: true, maxFreeSockets: idleMax })
   // An Agent ignores a request's `createConnection`, but does receive it in the options.
-  agent.createConnection = (options, created = () => {}) =>
-    (options as CreateConnection).createConnection?.(options, created)
+  agent.createConnection = (options, callback = () => {}) =>
+    (options as CreateConnection).createConnection?.(options, callback)
   return agent
 }
 
@@ -75,6 +80,6 @@ export function keptConnections(idleMax = 1): Agent {
  */
 export function retryAfterMs(value: string | undefined, dateMs: number): number {
   const text = value ?? ''
-  const askedMs = /^\d+$/.test(text) ? Number(text) * 1_000 : Date.parse(text) - dateMs
-  return askedMs > 0 ? askedMs : 0
+  const delayMs = /^\d+$/.test(text) ? Number(text) * 1_000 : Date.parse(text) - dateMs
+  return delayMs > 0 ? delayMs : 0
 }

@@ -13,7 +13,7 @@ export function bypassesProxy(url: URL, list: string | undefined): boolean {
   return list
     .split(',')
     .map((entry) => entry.trim().toLowerCase())
-    .some((entry) => entry !== '' && covers(entry, host, port))
+    .some((entry) => entry !== '' && matchesEntry(entry, host, port))
 }
 
 const DEFAULT_PORTS: Readonly<Record<string, string>> = {
@@ -23,9 +23,9 @@ const DEFAULT_PORTS: Readonly<Record<string, string>> = {
   'wss:': '443',
 }
 
-function covers(entry: string, host: string, port: string | undefined): boolean {
+function matchesEntry(entry: string, host: string, port: string | undefined): boolean {
   if (entry === '*') return true
-  if (entry.includes('/')) return isInNetwork(host, entry)
+  if (entry.includes('/')) return isInCidr(host, entry)
   const [name, entryPort] = splitPort(entry)
   if (entryPort !== undefined && entryPort !== port) return false
   if (isIP(host) !== 0) return name === host
@@ -44,13 +44,13 @@ function splitPort(entry: string): [name: string, port: string | undefined] {
 }
 
 /** Whether an IP address is in a CIDR range such as `10.0.0.0/8`. */
-export function isInNetwork(host: string, network: string): boolean {
-  const [address = '', bits = ''] = network.split('/')
+export function isInCidr(host: string, cidr: string): boolean {
+  const [address = '', bits = ''] = cidr.split('/')
   const family = isIP(address)
   if (family === 0 || family !== isIP(host) || !/^\d{1,3}$/.test(bits)) return false
   if (Number(bits) > (family === 4 ? 32 : 128)) return false
   const name = family === 4 ? 'ipv4' : 'ipv6'
-  const networks = new BlockList()
-  networks.addSubnet(address, Number(bits), name)
-  return networks.check(host, name)
+  const blockList = new BlockList()
+  blockList.addSubnet(address, Number(bits), name)
+  return blockList.check(host, name)
 }

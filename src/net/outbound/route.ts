@@ -3,9 +3,9 @@ import { SocketDialer } from '../socket/socket-dialer.ts'
 import type { ClientTls } from '../tls/client-tls.ts'
 import { explainTlsFailure } from '../tls/explain-failure.ts'
 import { DialError } from './dial-error.ts'
-import { environmentProxy, noProxyOf, type ProxyChoice } from './environment-proxy.ts'
-import { connectionBy, directConnection, type CreateConnection } from './http-connection.ts'
-import { connectThroughProxy, proxyName } from './http-proxy.ts'
+import { environmentProxy, getNoProxy, type ProxyChoice } from './environment-proxy.ts'
+import { customConnection, directConnection, type CreateConnection } from './http-connection.ts'
+import { connectThroughProxy, describeProxy } from './http-proxy.ts'
 import { bypassesProxy } from './no-proxy.ts'
 
 /** A host, and how to reach it. */
@@ -31,7 +31,7 @@ export interface RouteTarget {
 export interface OutboundRoute {
   readonly connection: CreateConnection
   /** For example `http://piko:8001 through proxy squid:3128`. */
-  readonly towards: () => string
+  readonly describe: () => string
 }
 
 /**
@@ -40,29 +40,29 @@ export interface OutboundRoute {
  */
 export function routeTo(target: RouteTarget, signal: AbortSignal): OutboundRoute {
   const { url, dialer = new SocketDialer() } = target
-  const proxy = proxyFor(target)
+  const proxy = selectProxy(target)
   if (proxy === undefined) {
     const connection = directConnection({ ...target, dialer, signal })
-    return { connection, towards: () => url.origin }
+    return { connection, describe: () => url.origin }
   }
-  const name = proxyName(proxy)
-  let isThrough = false
+  const name = describeProxy(proxy)
+  let isTunnelOpen = false
   const open = async (): Promise<Socket> => {
     const socket = await connectThroughProxy(proxy, url, { dialer, signal })
-    isThrough = true
+    isTunnelOpen = true
     return socket
   }
-  const towards = (): string => (isThrough ? `${url.origin} through ${name}` : name)
-  return { connection: connectionBy(open, target), towards }
+  const describe = (): string => (isTunnelOpen ? `${url.origin} through ${name}` : name)
+  return { connection: customConnection(open, target), describe }
 }
 
 /**
  * Returns the HTTP proxy for a target, if any. Throws a DialError if the environment's is invalid.
  */
-export function proxyFor({ url, proxyUrl }: RouteTarget): ProxyChoice | undefined {
+export function selectProxy({ url, proxyUrl }: RouteTarget): ProxyChoice | undefined {
   if (proxyUrl === 'none') return undefined
   if (proxyUrl !== undefined) {
-    return bypassesProxy(url, noProxyOf(process.env)) ? undefined : { url: proxyUrl }
+    return bypassesProxy(url, getNoProxy(process.env)) ? undefined : { url: proxyUrl }
   }
   const choice = environmentProxy(url, process.env)
   if (choice !== undefined && 'unusable' in choice) {
@@ -75,9 +75,13 @@ export function proxyFor({ url, proxyUrl }: RouteTarget): ProxyChoice | undefine
  * Wraps the error of a dial that got no response, adding an explanation for TLS failures. Proxy
  * errors already are DialErrors and are returned as is.
  */
-export function networkError({ url, tls }: RouteTarget, cause: Error, towards: string): DialError {
+export function networkError(
+  { url, tls }: RouteTarget,
+  cause: Error,
+  destination: string,
+): DialError {
   if (cause instanceof DialError) return cause
   const failure = explainTlsFailure(cause, tls?.hasCertificate ?? false)
-  const text = failure === undefined ? `no answer from ${towards}` : `${url.origin}: ${failure}`
+  const text = failure === undefined ? `no answer from ${destination}` : `${url.origin}: ${failure}`
   return new DialError('network', text, { cause })
 }

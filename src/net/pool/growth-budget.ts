@@ -1,23 +1,23 @@
-import type { HeldBudget } from '../../std/held-budget.ts'
+import type { ReceiveBudget } from '../../std/receive-budget.ts'
 
 /**
  * Lets receive windows grow as long as total growth plus buffered bytes stays within a limit. It
  * never resets a stream: every stream can always fill its initial window.
  */
-export class GrowthBudget implements HeldBudget {
-  private leftBytes: number
+export class GrowthBudget implements ReceiveBudget {
+  private remainingBytes: number
 
   constructor(bytesMax: number) {
-    this.leftBytes = bytesMax
+    this.remainingBytes = bytesMax
   }
 
   hold(byteCount: number): void {
-    this.leftBytes -= byteCount
+    this.remainingBytes -= byteCount
   }
 
   grow(byteCount: number): boolean {
-    if (byteCount > 0 && byteCount > this.leftBytes) return false
-    this.leftBytes -= byteCount
+    if (byteCount > 0 && byteCount > this.remainingBytes) return false
+    this.remainingBytes -= byteCount
     return true
   }
 }

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { HandshakeQueue, HANDSHAKES_MAX, PLACE_MS } from './handshake-queue.ts'
+import { HandshakeQueue, HANDSHAKES_MAX, SLOT_TIMEOUT_MS } from './handshake-queue.ts'
 
 const nextTurn = async () => new Promise((resolve) => setImmediate(resolve))
 
@@ -47,7 +47,7 @@ test('HandshakeQueue: free slots alternate between the shortest queue and round-
 test('HandshakeQueue: a hung handshake releases its slot exactly once', async () => {
   const { add, started, finish } = fullQueue()
   for (let i = 0; i < 3 * HANDSHAKES_MAX; i++) add('a')
-  vi.advanceTimersByTime(PLACE_MS)
+  vi.advanceTimersByTime(SLOT_TIMEOUT_MS)
   await nextTurn()
   expect(started.length).toBe(HANDSHAKES_MAX)
   await finish(HANDSHAKES_MAX)

@@ -10,7 +10,7 @@ export const HANDSHAKES_MAX = 2
  * How long a dial may hold its slot. A distant or unresponsive service therefore still gets 200
  * dials per second, which is about what one core can complete.
  */
-export const PLACE_MS = 10
+export const SLOT_TIMEOUT_MS = 10
 
 /**
  * Limits concurrent TLS handshakes with one service. Each costs milliseconds of CPU, so a thousand
@@ -53,7 +53,7 @@ export class HandshakeQueue {
       // Deferred: when a client cancels all its requests, each would otherwise start the next dial.
       setImmediate(() => this.reassignSlot())
     }
-    const timer = setTimeout(release, PLACE_MS)
+    const timer = setTimeout(release, SLOT_TIMEOUT_MS)
     start(release)
   }
 

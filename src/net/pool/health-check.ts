@@ -1,11 +1,11 @@
 import { request } from 'node:http'
 import { Socket } from 'node:net'
-import { plainReason } from '../../protocol/service-failure.ts'
-import type { Fields } from '../../http/fields.ts'
+import { sanitizeReason } from '../../protocol/service-failure.ts'
+import type { RawHeaders } from '../../http/headers.ts'
 import { describeError } from '../../std/errors.ts'
 import { describeServiceFailure } from '../socket/dial-failure.ts'
 import type { ServiceDialer, SocketAddress } from '../socket/socket-dialer.ts'
-import { newTlsConnection } from '../tls/new-tls-connection.ts'
+import { skipFirstPendingReadCheck } from '../tls/pending-read-check.ts'
 
 export const CHECK_INTERVAL_MS = 10_000
 export const CHECK_TIMEOUT_MS = 5_000
@@ -15,10 +15,10 @@ export interface HealthCheckOptions {
   /** Called for every check. */
   readonly dialer: () => ServiceDialer
   /** Sends the GET request and resolves with its status. Defaults to HTTP/1.1. */
-  readonly ask?: typeof askOverHttp1 | undefined
+  readonly probe?: typeof probeHttp1 | undefined
   readonly target: string
   /** Returns the request headers, including Host. Called for every check. */
-  readonly fields: () => Fields
+  readonly headers: () => RawHeaders
   readonly logger:
     | Record<'info' | 'warn', (message: string, fields: Record<string, unknown>) => void>
     | undefined
@@ -55,50 +55,50 @@ export class HealthCheck {
   }
 
   private check(): void {
-    const { address, ask = askOverHttp1, target, fields } = this.options
+    const { address, probe = probeHttp1, target, headers } = this.options
     const dialer = this.options.dialer()
     let socket: Socket | undefined
-    let isOver = false
+    let isDone = false
     const end = (failure: string | undefined): void => {
-      if (isOver) return
+      if (isDone) return
       this.cancel()
-      this.settle(failure)
+      this.recordResult(failure)
     }
     const timeout = setTimeout(() => end('no response within 5s'), CHECK_TIMEOUT_MS).unref()
     const cancelDial = dialer.dial(address, {}, (outcome) => {
       if (!(outcome instanceof Socket)) return end(describeServiceFailure(outcome, address, dialer))
       socket = outcome.on('error', () => {})
-      ask(socket, target, fields()).then(
+      probe(socket, target, headers()).then(
         (status) => end(status >= 200 && status < 400 ? undefined : `status ${status}`),
         (error: unknown) => end(describeError(error)),
       )
     })
     this.cancel = () => {
-      isOver = true
+      isDone = true
       clearTimeout(timeout)
       if (socket === undefined) cancelDial()
       else socket.destroy()
     }
   }
 
-  private settle(failure: string | undefined): void {
+  private recordResult(failure: string | undefined): void {
     const { logger, endpointId, target } = this.options
-    const before = this.failure
+    const previousFailure = this.failure
     this.isUp = failure === undefined
     // The query string may contain a secret.
     const path = target.replace(/\?.*/, '')
     this.failure =
-      failure === undefined ? undefined : plainReason(`health check ${path}: ${failure}`)
-    if (this.failure === before) return
+      failure === undefined ? undefined : sanitizeReason(`health check ${path}: ${failure}`)
+    if (this.failure === previousFailure) return
     if (failure === undefined) logger?.info('service healthy', { 'endpoint-id': endpointId })
     else logger?.warn('service unhealthy', { 'endpoint-id': endpointId, reason: this.failure })
   }
 }
 
-async function askOverHttp1(socket: Socket, path: string, fields: Fields): Promise<number> {
+async function probeHttp1(socket: Socket, path: string, headers: RawHeaders): Promise<number> {
   return new Promise((resolve, reject) => {
-    const createConnection = (): Socket => newTlsConnection(socket)
-    request({ createConnection, path, headers: [...fields, 'Connection', 'close'] })
+    const createConnection = (): Socket => skipFirstPendingReadCheck(socket)
+    request({ createConnection, path, headers: [...headers, 'Connection', 'close'] })
       .on('response', (response) => resolve(response.on('error', reject).statusCode ?? 0))
       .on('error', reject)
       .end()

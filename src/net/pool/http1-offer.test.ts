@@ -26,7 +26,7 @@ async function start(protocols: string[] | undefined) {
     server.close()
     vi.useRealTimers()
   })
-  const ask = async () => new Promise((resolve) => offer.ask(resolve))
+  const ask = async () => new Promise((resolve) => offer.check(resolve))
   return { server, offer, ask, dialled, http1 }
 }
 
@@ -34,12 +34,15 @@ test.each([
   ['prefers HTTP/2', ['h2', 'http/1.1'], true],
   ['has only HTTP/2', ['h2'], false],
   ['chooses nothing', undefined, false],
-])('Http1Offer: needs only one handshake to classify a service that %s', async (_, protocols, isOffered) => {
-  const { ask, dialled, http1 } = await start(protocols)
-  const answers = [...(await Promise.all([ask(), ask()])), await ask()]
-  expect(answers).toEqual([isOffered, isOffered, isOffered])
-  expect([dialled.mock.calls.length, http1.mock.calls.length]).toEqual([1, Number(isOffered)])
-})
+])(
+  'Http1Offer: needs only one handshake to classify a service that %s',
+  async (_, protocols, isOffered) => {
+    const { ask, dialled, http1 } = await start(protocols)
+    const answers = [...(await Promise.all([ask(), ask()])), await ask()]
+    expect(answers).toEqual([isOffered, isOffered, isOffered])
+    expect([dialled.mock.calls.length, http1.mock.calls.length]).toEqual([1, Number(isOffered)])
+  },
+)
 
 test('Http1Offer: an unreachable service is probed again on the next request', async () => {
   const { server, ask } = await start(['http/1.1'])
@@ -56,7 +59,7 @@ test('Http1Offer: probes again after 10 minutes, without blocking requests', asy
   await ask()
   vi.advanceTimersByTime(10 * 60_000)
   const answered = vi.fn()
-  offer.ask(answered)
+  offer.check(answered)
   expect(answered).toHaveBeenCalledWith(false)
   await eventually(() => expect(dialled).toHaveBeenCalledTimes(2))
 })

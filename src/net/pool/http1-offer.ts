@@ -17,17 +17,17 @@ export interface Http1OfferOptions {
 }
 
 /** Called once, with whether the service supports HTTP/1.1 or with the dial error. */
-export type Http1Answered = (answer: boolean | Error) => void
+export type Http1OfferCallback = (result: boolean | Error) => void
 
 type State =
   | { readonly kind: 'unknown' }
   | { readonly kind: 'offered' }
-  | { readonly kind: 'not-offered'; readonly untilMs: number }
+  | { readonly kind: 'not-offered'; readonly expiresAtMs: number }
 
 /** How long to cache the result that a service does not support HTTP/1.1. */
-const REFUSAL_MEMORY_MS = 10 * 60_000
+const UNSUPPORTED_TTL_MS = 10 * 60_000
 /** A shorter TTL, for a handshake that may have failed for an unrelated reason. */
-const FAILURE_MEMORY_MS = 10_000
+const FAILURE_TTL_MS = 10_000
 
 /**
  * Detects whether a TLS service supports HTTP/1.1. Servers select the ALPN protocol by their own
@@ -43,7 +43,7 @@ const FAILURE_MEMORY_MS = 10_000
 export class Http1Offer {
   private readonly options: Http1OfferOptions
   private state: State = { kind: 'unknown' }
-  private waiting: Http1Answered[] = []
+  private callbacks: Http1OfferCallback[] = []
   /** Set while a dial is in progress. */
   private cancelDial: (() => void) | undefined
 
@@ -57,27 +57,27 @@ export class Http1Offer {
   }
 
   /** Reports whether HTTP/1.1 is supported, probing if needed. `callback` may run synchronously. */
-  ask(answered: Http1Answered): void {
+  check(callback: Http1OfferCallback): void {
     const { state } = this
-    if (state.kind === 'offered') return answered(true)
-    if (state.kind === 'unknown' || performance.now() >= state.untilMs) {
+    if (state.kind === 'offered') return callback(true)
+    if (state.kind === 'unknown' || performance.now() >= state.expiresAtMs) {
       this.cancelDial ??= this.dial()
     }
-    if (state.kind === 'unknown') this.waiting.push(answered)
-    else answered(false)
+    if (state.kind === 'unknown') this.callbacks.push(callback)
+    else callback(false)
   }
 
   /**
    * Discards a positive result after another connection failed to negotiate HTTP/1.1. The service
    * may have been replaced.
    */
-  doubt(): void {
+  invalidate(): void {
     if (this.isOffered) this.state = { kind: 'unknown' }
   }
 
   /** Cancels the probe. Pending callbacks are never called. */
   close(): void {
-    this.waiting = []
+    this.callbacks = []
     this.cancelDial?.()
   }
 
@@ -91,11 +91,11 @@ export class Http1Offer {
     }
     const timeout = setTimeout(() => {
       cancel()
-      this.dialled(DIAL_TIMED_OUT)
+      this.onDialled(DIAL_TIMED_OUT)
     }, DIAL_TIMEOUT_MS)
     const cancel = new TlsDialer(tls(), 'http/1.1').dial(address, options, (outcome) => {
       clearTimeout(timeout)
-      this.dialled(outcome)
+      this.onDialled(outcome)
     })
     return () => {
       clearTimeout(timeout)
@@ -103,27 +103,27 @@ export class Http1Offer {
     }
   }
 
-  private dialled(outcome: Socket | Error): void {
+  private onDialled(outcome: Socket | Error): void {
     this.cancelDial = undefined
-    const answer = this.learn(outcome)
-    for (const answered of this.waiting.splice(0)) answered(answer)
+    const result = this.recordOutcome(outcome)
+    for (const callback of this.callbacks.splice(0)) callback(result)
   }
 
-  private learn(outcome: Socket | Error): boolean | Error {
+  private recordOutcome(outcome: Socket | Error): boolean | Error {
     if (outcome instanceof TLSSocket && outcome.alpnProtocol === 'http/1.1') {
       this.state = { kind: 'offered' }
       this.options.http1(outcome)
       return true
     }
-    let memoryMs = REFUSAL_MEMORY_MS
+    let ttlMs = UNSUPPORTED_TTL_MS
     if (outcome instanceof Error) {
       if (this.state.kind === 'unknown' && isDialFailure(outcome)) return outcome
       const isAlert = errorCode(outcome) === 'ERR_SSL_TLSV1_ALERT_NO_APPLICATION_PROTOCOL'
-      if (!isAlert) memoryMs = FAILURE_MEMORY_MS
+      if (!isAlert) ttlMs = FAILURE_TTL_MS
     } else {
       outcome.on('error', () => {}).destroy()
     }
-    this.state = { kind: 'not-offered', untilMs: performance.now() + memoryMs }
+    this.state = { kind: 'not-offered', expiresAtMs: performance.now() + ttlMs }
     return false
   }
 }

@@ -42,11 +42,14 @@ async function startPaused() {
   return started
 }
 
-test.each(['close', 'destroy'] as const)('%s before the response head fails the request', async (end) => {
-  const server = createServer().on('stream', (stream) => stream[end]())
-  const { url } = await start((connection) => server.emit('connection', connection))
-  await expect(fetch(url)).rejects.toThrow('fetch failed')
-})
+test.each(['close', 'destroy'] as const)(
+  '%s before the response head fails the request',
+  async (end) => {
+    const server = createServer().on('stream', (stream) => stream[end]())
+    const { url } = await start((connection) => server.emit('connection', connection))
+    await expect(fetch(url)).rejects.toThrow('fetch failed')
+  },
+)
 
 test('a response truncated by a NO_ERROR reset never ends cleanly', async () => {
   const { connection, received } = await startResponse()

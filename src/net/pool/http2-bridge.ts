@@ -8,10 +8,10 @@ import {
 } from 'node:http2'
 import { Duplex } from 'node:stream'
 import { withoutHopByHop } from '../../http/hop-by-hop.ts'
-import { type Fields, withoutField } from '../../http/fields.ts'
+import { type RawHeaders, withoutHeader } from '../../http/headers.ts'
 import { HttpViolation } from '../../http1/head/violation.ts'
 import { errorCode } from '../../std/errors.ts'
-import { framedResponse, requestHead, responseHead } from './http2-fields.ts'
+import { frameResponse, toHttp2RequestHead, toHttp1ResponseHead } from './http2-heads.ts'
 import { Http2ResponseBody } from './http2-response-body.ts'
 
 const { NGHTTP2_FLAG_END_STREAM } = constants
@@ -83,39 +83,50 @@ function forward(
   response: ServerResponse,
 ): void {
   const { method = 'GET', url: target = '/', rawHeaders } = request
-  const { authority, fields } = requestHead(method, target, withoutHopByHop(rawHeaders))
+  const { authority, headers: requestHeaders } = toHttp2RequestHead(
+    method,
+    target,
+    withoutHopByHop(rawHeaders),
+  )
   const pseudo = { ':method': method, ':path': target, ':authority': authority }
-  const stream = sendFields(fields, (headers) =>
+  const stream = sendHeaders(requestHeaders, (headers) =>
     session.request({ ...pseudo, ...headers }, { endStream: false, waitForTrailers: true }),
   )
   stream.on('wantTrailers', () => {
-    sendFields(withoutHopByHop(request.rawTrailers), (trailers) => stream.sendTrailers(trailers))
+    sendHeaders(withoutHopByHop(request.rawTrailers), (trailers) => stream.sendTrailers(trailers))
   })
   request.pipe(stream)
-  passResponse(stream, method, response)
+  forwardResponse(stream, method, response)
 }
 
-function passResponse(stream: ClientHttp2Stream, method: string, response: ServerResponse): void {
+function forwardResponse(
+  stream: ClientHttp2Stream,
+  method: string,
+  response: ServerResponse,
+): void {
   const body = new Http2ResponseBody(stream)
-  stream.on('response', (_headers: unknown, flags: number, lines: Fields) => {
+  stream.on('response', (_headers: unknown, flags: number, rawHeaders: RawHeaders) => {
     if (response.destroyed) return
     const isEmpty = (flags & NGHTTP2_FLAG_END_STREAM) !== 0
-    const head = responseHead({ status: Number(lines[1]), fields: lines.slice(2) })
-    const framed = framedResponse(head, method, isEmpty)
+    const head = toHttp1ResponseHead({
+      status: Number(rawHeaders[1]),
+      headers: rawHeaders.slice(2),
+    })
+    const framed = frameResponse(head, method, isEmpty)
     // nghttp2 accepts any three digits.
     if (head.status < 200 || framed instanceof HttpViolation) {
       response.destroy()
       return
     }
-    const { status, fields } = framed.head
+    const { status, headers } = framed.head
     // node:http throws if a non-chunked response has a Trailer header.
     const isChunked = framed.framing.kind === 'chunked'
-    response.writeHead(status, isChunked ? fields : withoutField(fields, 'trailer'))
+    response.writeHead(status, isChunked ? headers : withoutHeader(headers, 'trailer'))
     if (!isEmpty) response.flushHeaders()
     body.read(framed.framing, { data: (bytes) => response.write(bytes), end: () => response.end() })
   })
-  stream.on('trailers', (_trailers: unknown, _flags: unknown, lines: Fields) => {
-    response.addTrailers(pairsOf(lines))
+  stream.on('trailers', (_trailers: unknown, _flags: unknown, rawHeaders: RawHeaders) => {
+    response.addTrailers(toPairs(rawHeaders))
   })
   stream.on('error', () => {})
   // A missing or truncated response must not end cleanly.
@@ -127,31 +138,31 @@ function passResponse(stream: ClientHttp2Stream, method: string, response: Serve
 }
 
 /** Converts raw headers or trailers to the format that node:http2 expects, and calls `send`. */
-function sendFields<Sent>(
-  fields: Readonly<Fields>,
+function sendHeaders<Sent>(
+  rawHeaders: Readonly<RawHeaders>,
   send: (headers: OutgoingHttpHeaders) => Sent,
 ): Sent {
-  const values = valuesByName(fields)
+  const values = groupByName(rawHeaders)
   try {
     return send(Object.fromEntries(values))
   } catch (error) {
     // Node rejects duplicates of headers such as User-Agent. Joining them is equivalent (RFC 9110
     // §5.2).
     if (errorCode(error) !== 'ERR_HTTP2_HEADER_SINGLE_VALUE') throw error
-    return send(Object.fromEntries([...values].map(joinLines)))
+    return send(Object.fromEntries([...values].map(joinValues)))
   }
 }
 
-function joinLines([name, lines]: readonly [string, string[]]): [string, string] {
+function joinValues([name, lines]: readonly [string, string[]]): [string, string] {
   return [name, lines.join(name === 'cookie' ? '; ' : ', ')]
 }
 
 /** Groups header values by lowercase name (RFC 9113 §8.2). */
-function valuesByName(fields: Readonly<Fields>): Map<string, string[]> {
+function groupByName(headers: Readonly<RawHeaders>): Map<string, string[]> {
   const values = new Map<string, string[]>()
-  for (let i = 0; i < fields.length; i += 2) {
-    const name = (fields[i] as string).toLowerCase()
-    const value = fields[i + 1] as string
+  for (let i = 0; i < headers.length; i += 2) {
+    const name = (headers[i] as string).toLowerCase()
+    const value = headers[i + 1] as string
     const lines = values.get(name)
     if (lines === undefined) values.set(name, [value])
     else lines.push(value)
@@ -159,10 +170,10 @@ function valuesByName(fields: Readonly<Fields>): Map<string, string[]> {
   return values
 }
 
-function pairsOf(lines: Fields): [string, string][] {
+function toPairs(rawHeaders: RawHeaders): [string, string][] {
   const pairs: [string, string][] = []
-  for (let i = 0; i < lines.length; i += 2) {
-    pairs.push([lines[i] as string, lines[i + 1] as string])
+  for (let i = 0; i < rawHeaders.length; i += 2) {
+    pairs.push([rawHeaders[i] as string, rawHeaders[i + 1] as string])
   }
   return pairs
 }

@@ -1,4 +1,4 @@
-import type { Cause } from '../../http2/cause.ts'
+import type { CloseCause } from '../../http2/close-cause.ts'
 import { ErrorCode } from '../../http2/frame/frame.ts'
 
 /** The error code names of RFC 9113 §7, indexed by code. */
@@ -22,20 +22,20 @@ const CODE_NAMES = [
 /** A request to an HTTP/2 service ended abnormally. */
 export class Http2Error extends Error {
   /** The kind of failure, the reset code, and whether the request is known to be unprocessed. */
-  readonly ending: Cause
+  readonly closeCause: CloseCause
 
-  constructor(ending: Cause, message = describe(ending)) {
+  constructor(closeCause: CloseCause, message = describe(closeCause)) {
     super(message)
-    this.ending = ending
+    this.closeCause = closeCause
   }
 }
 
 /** Whether the service responded with HTTP_1_1_REQUIRED. */
-export function requiresHttp1({ kind, code }: Cause): boolean {
+export function requiresHttp1({ kind, code }: CloseCause): boolean {
   return code === ErrorCode.http11Required && (kind === 'peer-reset' || kind === 'peer-go-away')
 }
 
-function describe({ kind, code, detail }: Cause): string {
+function describe({ kind, code, detail }: CloseCause): string {
   const name = CODE_NAMES[code] ?? `code ${code}`
   if (kind === 'peer-reset') return `the service reset the HTTP/2 stream (${name})`
   if (kind === 'peer-go-away') return `the service ended the HTTP/2 connection (${name})`

@@ -45,7 +45,7 @@ async function start(options: Partial<Http2PoolOptions> = {}, streamsMax = 100) 
 
 async function obtain(pool: Http2Pool): Promise<PooledHttp2Connection> {
   return new Promise((resolve, reject) => {
-    pool.obtain((outcome) => {
+    pool.acquire((outcome) => {
       if (outcome instanceof PooledHttp2Connection) resolve(outcome)
       else reject(outcome instanceof Error ? outcome : new Error(outcome))
     })
@@ -56,7 +56,7 @@ function request(connection: PooledHttp2Connection) {
   let closed
   const done = new Promise((resolve) => (closed = resolve))
   const handler = { data: () => {}, end: () => {}, drain: () => {}, closed }
-  const stream = connection.request({ method: 'GET', path: '/', fields: [] }, false, handler)
+  const stream = connection.request({ method: 'GET', path: '/', headers: [] }, false, handler)
   return { done, cancel: () => connection.cancel(stream) }
 }
 
@@ -70,7 +70,7 @@ test("a new connection accepts as many requests as the service's stream limit al
   const { pool, streams } = await start({}, 500)
   const used = new Set<PooledHttp2Connection>()
   for (let i = 0; i < 600; i++) {
-    pool.obtain((connection) => {
+    pool.acquire((connection) => {
       if (!(connection instanceof PooledHttp2Connection)) return
       request(connection)
       used.add(connection)
@@ -159,24 +159,27 @@ async function startMute() {
 test.each([
   ['no SETTINGS', []],
   ['SETTINGS that allow no stream', [frames.settings([[MAX_STREAMS, 0]])]],
-])('with %s before the timeout, the requests fail and the next one dials again', async (_, sent) => {
-  const { pool, obtained, server, socket } = await startMute()
-  for (const frame of sent) {
-    socket.write(frame)
-    await once(socket, 'data')
-  }
-  vi.advanceTimersByTime(10_000)
-  await expect(obtained).rejects.toThrow('ETIMEDOUT')
-  pool.obtain(() => {})
-  await once(server, 'connection')
-})
+])(
+  'with %s before the timeout, the requests fail and the next one dials again',
+  async (_, sent) => {
+    const { pool, obtained, server, socket } = await startMute()
+    for (const frame of sent) {
+      socket.write(frame)
+      await once(socket, 'data')
+    }
+    vi.advanceTimersByTime(10_000)
+    await expect(obtained).rejects.toThrow('ETIMEDOUT')
+    pool.acquire(() => {})
+    await once(server, 'connection')
+  },
+)
 
 test('a request waits until the service allows a stream', async () => {
   const { obtained, socket } = await startMute()
   socket.write(frames.settings([[MAX_STREAMS, 0]]))
   await once(socket, 'data')
   socket.write(frames.settings([[MAX_STREAMS, 1]]))
-  expect((await obtained).hasRoom).toBe(true)
+  expect((await obtained).hasCapacity).toBe(true)
 })
 
 test.each([
@@ -199,9 +202,9 @@ test('a connection closes after the idle timeout, but never while a quiet reques
   streams[0]?.respond({}, { endStream: true })
   expect(await pending.done).toBeUndefined()
   vi.advanceTimersByTime(4_000)
-  expect(first.hasRoom).toBe(true)
+  expect(first.hasCapacity).toBe(true)
   vi.advanceTimersByTime(1_000)
-  expect(first.hasRoom).toBe(false)
+  expect(first.hasCapacity).toBe(false)
 })
 
 test.each(['client', 'service'])('a session closed by the %s releases its socket', async (side) => {
@@ -209,7 +212,7 @@ test.each(['client', 'service'])('a session closed by the %s releases its socket
   socket.write(frames.settings())
   const first = await obtained
   vi.advanceTimersByTime(10_000)
-  expect(first.hasRoom).toBe(true)
+  expect(first.hasCapacity).toBe(true)
   if (side === 'client') first.retire()
   else socket.write(frames.goAway(0, constants.NGHTTP2_NO_ERROR))
   await once(socket, 'end')

@@ -1,9 +1,9 @@
 import type { Socket } from 'node:net'
 import { connect as connectTls, TLSSocket } from 'node:tls'
-import type { HeldBudget } from '../../std/held-budget.ts'
+import type { ReceiveBudget } from '../../std/receive-budget.ts'
 import type { HostPort } from '../../std/host-port.ts'
-import { ownHost } from '../http/head-rewrite.ts'
-import { TurnFlush } from '../loop/turn-flush.ts'
+import { formatServiceHost } from '../http/head-rewrite.ts'
+import { BatchFlusher } from '../loop/batch-flusher.ts'
 import { DIAL_TIMED_OUT, DIAL_TIMEOUT_MS } from '../socket/dial-failure.ts'
 import { SocketDialer } from '../socket/socket-dialer.ts'
 import type { ClientTls } from '../tls/client-tls.ts'
@@ -28,11 +28,11 @@ export interface Http2PoolOptions {
   /** Maximum concurrent requests per connection. The service's own limit may be lower. */
   readonly streamsMax?: number
   /** A budget for response window growth, to share one limit between several pools. */
-  readonly budget?: HeldBudget
+  readonly budget?: ReceiveBudget
 }
 
 /** Called once, with an available connection, 'http/1.1' if the service chose that, or an error. */
-export type Http2Obtained = (outcome: PooledHttp2Connection | 'http/1.1' | Error) => void
+export type Http2AcquireCallback = (outcome: PooledHttp2Connection | 'http/1.1' | Error) => void
 
 interface Dial {
   readonly timeout: NodeJS.Timeout
@@ -40,7 +40,7 @@ interface Dial {
 }
 
 interface Waiter {
-  readonly obtained: Http2Obtained
+  readonly callback: Http2AcquireCallback
   readonly creditBytes: number
 }
 
@@ -62,12 +62,12 @@ export const GROWTH_BYTES_MAX = 64 * 1024 * 1024
 export class Http2Pool {
   private readonly options: Http2PoolOptions
   private readonly dialer = new SocketDialer()
-  private readonly turn = new TurnFlush()
-  private readonly budget: HeldBudget
+  private readonly flusher = new BatchFlusher()
+  private readonly budget: ReceiveBudget
   private readonly streamsMax: number
   private readonly connections = new Set<PooledHttp2Connection>()
   private readonly dials = new Set<Dial>()
-  private waiting: Waiter[] = []
+  private waiters: Waiter[] = []
 
   constructor(options: Http2PoolOptions) {
     this.options = options
@@ -81,9 +81,9 @@ export class Http2Pool {
   }
 
   /** Finds a connection that can accept a request and `creditBytes` of its body right now. */
-  withRoom(creditBytes: number): PooledHttp2Connection | undefined {
+  findAvailable(creditBytes: number): PooledHttp2Connection | undefined {
     for (const connection of this.connections) {
-      if (connection.takes(creditBytes)) return connection
+      if (connection.canAccept(creditBytes)) return connection
     }
     return undefined
   }
@@ -92,16 +92,16 @@ export class Http2Pool {
    * Acquires a connection, dialling if needed. `creditBytes` must fit in a connection's initial
    * window. `callback` may run synchronously.
    */
-  obtain(obtained: Http2Obtained, creditBytes = 0): void {
-    const connection = this.withRoom(creditBytes)
-    if (connection !== undefined) return obtained(connection)
-    this.waiting.push({ obtained, creditBytes })
+  acquire(callback: Http2AcquireCallback, creditBytes = 0): void {
+    const connection = this.findAvailable(creditBytes)
+    if (connection !== undefined) return callback(connection)
+    this.waiters.push({ callback, creditBytes })
     this.dialIfFull()
   }
 
   /** Closes all connections immediately. Pending callbacks are never called. */
   close(): void {
-    this.waiting = []
+    this.waiters = []
     for (const { timeout, cancel } of this.dials) {
       clearTimeout(timeout)
       cancel()
@@ -110,7 +110,7 @@ export class Http2Pool {
   }
 
   /** The most requests that pending dials and starting connections could accept. */
-  private get comingRoom(): number {
+  private get pendingCapacity(): number {
     let count = this.dials.size
     for (const { isStarting } of this.connections) if (isStarting) count += 1
     return count * this.streamsMax
@@ -118,51 +118,51 @@ export class Http2Pool {
 
   /** Dials unless the connections being established may have enough capacity for all waiters. */
   private dialIfFull(): void {
-    if (this.waiting.length > 0 && this.waiting.length > this.comingRoom) this.dial()
+    if (this.waiters.length > 0 && this.waiters.length > this.pendingCapacity) this.dial()
   }
 
   private dial(): void {
     const { address, keepAliveMs } = this.options
     const timeout = setTimeout(() => {
       dial.cancel()
-      this.dialled(dial, DIAL_TIMED_OUT)
+      this.onDialled(dial, DIAL_TIMED_OUT)
     }, DIAL_TIMEOUT_MS)
     const options = {
       noDelay: true,
       keepAlive: keepAliveMs > 0,
       keepAliveInitialDelay: keepAliveMs,
     }
-    const cancel = this.dialer.dial(address, options, (tcp) => this.connected(dial, tcp))
+    const cancel = this.dialer.dial(address, options, (tcp) => this.onConnected(dial, tcp))
     const dial: Dial = { timeout, cancel }
     this.dials.add(dial)
   }
 
   /** Handles the result of the TCP dial, and starts the TLS handshake if needed. */
-  private connected(dial: Dial, tcp: Socket | Error): void {
+  private onConnected(dial: Dial, tcp: Socket | Error): void {
     const { address, tls } = this.options
-    if (tls === undefined || tcp instanceof Error) return this.dialled(dial, tcp)
+    if (tls === undefined || tcp instanceof Error) return this.onDialled(dial, tcp)
     const socket = connectTls({
       ...tls().connectOptions(address.host),
       socket: tcp,
       ALPNProtocols: ['h2', 'http/1.1'],
     })
-    const failed = (error: Error): void => this.dialled(dial, error)
-    socket.once('error', failed)
+    const onError = (error: Error): void => this.onDialled(dial, error)
+    socket.once('error', onError)
     socket.once('secureConnect', () => {
-      socket.off('error', failed)
-      this.dialled(dial, socket)
+      socket.off('error', onError)
+      this.onDialled(dial, socket)
     })
     dial.cancel = () => socket.destroy()
   }
 
-  private dialled(dial: Dial, outcome: Socket | Error): void {
+  private onDialled(dial: Dial, outcome: Socket | Error): void {
     clearTimeout(dial.timeout)
     this.dials.delete(dial)
     if (outcome instanceof Error) {
-      this.tellWaiting(outcome)
+      this.notifyWaiters(outcome)
     } else if (outcome instanceof TLSSocket && outcome.alpnProtocol !== 'h2') {
       this.options.http1(outcome)
-      this.tellWaiting('http/1.1')
+      this.notifyWaiters('http/1.1')
     } else {
       this.open(outcome)
     }
@@ -171,8 +171,8 @@ export class Http2Pool {
   /**
    * Reports a failed or HTTP/1.1 dial to the waiters that no other pending connection can serve.
    */
-  private tellWaiting(outcome: 'http/1.1' | Error): void {
-    for (const { obtained } of this.waiting.splice(this.comingRoom)) obtained(outcome)
+  private notifyWaiters(outcome: 'http/1.1' | Error): void {
+    for (const { callback } of this.waiters.splice(this.pendingCapacity)) callback(outcome)
   }
 
   private open(socket: Socket): void {
@@ -180,28 +180,28 @@ export class Http2Pool {
     const ageMs = ageMaxMs * (1 - AGE_JITTER * Math.random())
     const connection = new PooledHttp2Connection(socket, {
       scheme: tls === undefined ? 'http' : 'https',
-      authority: ownHost(address, tls !== undefined),
+      authority: formatServiceHost(address, tls !== undefined),
       streamsMax: this.streamsMax,
       headBytesMax,
       idleTimeoutMs,
       retireAtMs: ageMaxMs === 0 ? Number.POSITIVE_INFINITY : performance.now() + ageMs,
       requiresHttp1: () => this.options.requiresHttp1?.(),
-      turn: this.turn,
+      flusher: this.flusher,
       budget: this.budget,
-      changed: () => this.share(connection),
+      onCapacityChange: () => this.serveWaiters(connection),
       closed: (error) => {
         this.connections.delete(connection)
-        const wantsHttp1 = error instanceof Http2Error && requiresHttp1(error.ending)
-        if (error !== undefined) this.tellWaiting(wantsHttp1 ? 'http/1.1' : error)
+        const wantsHttp1 = error instanceof Http2Error && requiresHttp1(error.closeCause)
+        if (error !== undefined) this.notifyWaiters(wantsHttp1 ? 'http/1.1' : error)
         this.dialIfFull()
       },
     })
     this.connections.add(connection)
   }
 
-  private share(connection: PooledHttp2Connection): void {
-    while (this.waiting[0] !== undefined && connection.takes(this.waiting[0].creditBytes)) {
-      this.waiting.shift()?.obtained(connection)
+  private serveWaiters(connection: PooledHttp2Connection): void {
+    while (this.waiters[0] !== undefined && connection.canAccept(this.waiters[0].creditBytes)) {
+      this.waiters.shift()?.callback(connection)
     }
     this.dialIfFull()
   }

@@ -17,7 +17,7 @@ export class Http2ResponseBody {
   /** Set from the response head until the body ends or is cancelled. */
   private handler: Http2BodyHandler | undefined
   private hasEndStream = false
-  private missingBytes = Number.POSITIVE_INFINITY
+  private remainingBytes = Number.POSITIVE_INFINITY
 
   /** `stream` must not have received anything yet. */
   constructor(stream: ClientHttp2Stream) {
@@ -30,16 +30,16 @@ export class Http2ResponseBody {
       if (chunk === null && !stream.closed) this.hasEndStream = true
       return push(chunk, encoding)
     }
-    stream.on('end', () => this.ended())
-    stream.prependListener('close', () => this.closed())
+    stream.on('end', () => this.onEnd())
+    stream.prependListener('close', () => this.onClose())
   }
 
   /** Starts reading the body. Call after the response head has arrived. */
   read(framing: BodyFraming, handler: Http2BodyHandler): void {
     this.handler = handler
-    if (framing.kind === 'none') this.missingBytes = 0
-    if (framing.kind === 'length') this.missingBytes = framing.bytes
-    this.stream.on('data', (bytes: Buffer) => this.received(bytes))
+    if (framing.kind === 'none') this.remainingBytes = 0
+    if (framing.kind === 'length') this.remainingBytes = framing.bytes
+    this.stream.on('data', (bytes: Buffer) => this.onData(bytes))
   }
 
   resume(): void {
@@ -56,31 +56,31 @@ export class Http2ResponseBody {
     this.stream.resume()
   }
 
-  private received(bytes: Buffer): void {
-    this.missingBytes -= bytes.length
+  private onData(bytes: Buffer): void {
+    this.remainingBytes -= bytes.length
     if (this.handler?.data(bytes) === false) this.stream.pause()
   }
 
-  private get isWhole(): boolean {
-    return this.hasEndStream || this.missingBytes === 0
+  private get isComplete(): boolean {
+    return this.hasEndStream || this.remainingBytes === 0
   }
 
-  private ended(): void {
+  private onEnd(): void {
     const { handler, stream } = this
     this.handler = undefined
-    if (this.isWhole) handler?.end()
+    if (this.isComplete) handler?.end()
     // After a NO_ERROR reset, Node would wait forever for an upload blocked by flow control.
     if (stream.closed && stream.rstCode === constants.NGHTTP2_NO_ERROR) stream.destroy()
   }
 
   /** Delivers the remaining data (about one window) of a paused stream whose connection closed. */
-  private closed(): void {
+  private onClose(): void {
     const { stream } = this
-    if (this.handler === undefined || !this.isWhole) return
+    if (this.handler === undefined || !this.isComplete) return
     stream.removeAllListeners('data')
     for (let bytes: unknown = stream.read(); Buffer.isBuffer(bytes); bytes = stream.read()) {
-      this.received(bytes)
+      this.onData(bytes)
     }
-    this.ended()
+    this.onEnd()
   }
 }

@@ -1,13 +1,13 @@
 import type { Socket } from 'node:net'
 import type { Connection, ConnectionHost } from '../../http2/connection.ts'
-import type { Flushable, TurnFlush } from '../loop/turn-flush.ts'
-import { inTurns, TurnShare } from '../loop/turn-share.ts'
+import type { Flushable, BatchFlusher } from '../loop/batch-flusher.ts'
+import { readWithQuota, LoopQuota } from '../loop/loop-quota.ts'
 import { SocketOutput } from '../socket/socket-output.ts'
 
 /** How long the service has to read the remaining data and close its side. */
 const LINGER_MS = 2_000
 
-type Core = Pick<Connection<ConnectionHost>, 'receive' | 'setCongested' | 'lost'>
+type Core = Pick<Connection<ConnectionHost>, 'receive' | 'setCongested' | 'onTransportClosed'>
 
 /**
  * Connects an HTTP/2 client to its socket. Frames are batched into one write per event-loop
@@ -15,41 +15,43 @@ type Core = Pick<Connection<ConnectionHost>, 'receive' | 'setCongested' | 'lost'
  */
 export class Http2Socket implements Flushable {
   private readonly socket: Socket
-  private readonly turn: TurnFlush
+  private readonly flusher: BatchFlusher
   private readonly output: SocketOutput
   private core: Core | undefined
-  private isDue = false
+  private isFlushScheduled = false
   /** Why the socket failed. */
   error: Error | undefined
 
-  constructor(socket: Socket, turn: TurnFlush) {
+  constructor(socket: Socket, flusher: BatchFlusher) {
     this.socket = socket
-    this.turn = turn
-    this.output = new SocketOutput(socket, { congested: (is) => this.core?.setCongested(is) })
+    this.flusher = flusher
+    this.output = new SocketOutput(socket, {
+      congested: (isCongested) => this.core?.setCongested(isCongested),
+    })
   }
 
   /** Starts reading. `afterRead` is called once each read's events have been dispatched. */
-  start(core: Core, received?: () => void): void {
+  start(core: Core, afterRead?: () => void): void {
     this.core = core
     const read = (bytes: Buffer): void => {
       core.receive(bytes, performance.now())
-      received?.()
+      afterRead?.()
     }
     this.socket
-      .on('data', inTurns(this.socket, new TurnShare(), read))
+      .on('data', readWithQuota(this.socket, new LoopQuota(), read))
       .on('error', (error) => (this.error = error))
-      .on('end', () => core.lost())
-      .on('close', () => core.lost())
+      .on('end', () => core.onTransportClosed())
+      .on('close', () => core.onTransportClosed())
   }
 
   write(bytes: Uint8Array): void {
     this.output.add(bytes)
-    if (!this.isDue) this.turn.add(this)
-    this.isDue = true
+    if (!this.isFlushScheduled) this.flusher.add(this)
+    this.isFlushScheduled = true
   }
 
   flushTurn(): void {
-    this.isDue = false
+    this.isFlushScheduled = false
     this.output.flush()
   }
 

@@ -1,22 +1,26 @@
 import type { Socket } from 'node:net'
-import type { Fields } from '../../http/fields.ts'
+import type { RawHeaders } from '../../http/headers.ts'
 import { ClientConnection } from '../../http2/client-connection.ts'
 import { DEFAULT_CONNECTION_CONFIG } from '../../http2/config.ts'
-import { TurnFlush } from '../loop/turn-flush.ts'
+import { BatchFlusher } from '../loop/batch-flusher.ts'
 import { Http2Error } from './http2-error.ts'
-import { requestHead } from './http2-fields.ts'
+import { toHttp2RequestHead } from './http2-heads.ts'
 import { Http2Socket } from './http2-socket.ts'
 
 /**
  * Sends a GET over cleartext HTTP/2 (h2c) and resolves with its status. The caller closes `tcp`.
  */
-export async function askOverHttp2(tcp: Socket, target: string, fields: Fields): Promise<number> {
-  const socket = new Http2Socket(tcp, new TurnFlush())
+export async function probeHttp2(
+  tcp: Socket,
+  target: string,
+  headers: RawHeaders,
+): Promise<number> {
+  const socket = new Http2Socket(tcp, new BatchFlusher())
   const host = { write: (bytes: Uint8Array) => socket.write(bytes), closed: ignore }
   const core = new ClientConnection(DEFAULT_CONNECTION_CONFIG, host, performance.now())
   socket.start(core)
   return new Promise((resolve, reject) => {
-    core.open({ ...requestHead('GET', target, fields), scheme: 'http' }, false, {
+    core.open({ ...toHttp2RequestHead('GET', target, headers), scheme: 'http' }, false, {
       head: ({ status }) => {
         if (status >= 200) resolve(status)
       },

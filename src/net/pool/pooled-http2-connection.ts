@@ -1,19 +1,19 @@
 import type { Socket } from 'node:net'
-import type { Cause } from '../../http2/cause.ts'
+import type { CloseCause } from '../../http2/close-cause.ts'
 import { ClientConnection } from '../../http2/client-connection.ts'
 import { DEFAULT_CONNECTION_CONFIG } from '../../http2/config.ts'
-import type { HeldBudget } from '../../std/held-budget.ts'
+import type { ReceiveBudget } from '../../std/receive-budget.ts'
 import type { ConnectionHost } from '../../http2/connection.ts'
 import { ErrorCode } from '../../http2/frame/frame.ts'
 import type { RequestHead } from '../../http2/message.ts'
 import type { Stream, StreamHandler } from '../../http2/stream/stream.ts'
 import { assert } from '../../std/assert.ts'
-import type { TurnFlush } from '../loop/turn-flush.ts'
+import type { BatchFlusher } from '../loop/batch-flusher.ts'
 import { DIAL_TIMED_OUT } from '../socket/dial-failure.ts'
 import { Http2Error, requiresHttp1 } from './http2-error.ts'
 import { Http2Socket } from './http2-socket.ts'
 
-const FIELDS_MAX = 2_000
+const HEADERS_MAX = 2_000
 
 /**
  * The connection is retired after this many stream resets by either side. Servers close a
@@ -50,12 +50,12 @@ export interface Http2ConnectionOptions {
   readonly idleTimeoutMs: number
   /** When the connection stops accepting requests. In-flight requests still complete. */
   readonly retireAtMs: number
-  readonly turn: TurnFlush
-  readonly budget: HeldBudget
+  readonly flusher: BatchFlusher
+  readonly budget: ReceiveBudget
   /** Called when the service rejects a request with HTTP_1_1_REQUIRED. */
   readonly requiresHttp1: () => void
   /** Called when the connection may have gained capacity. */
-  readonly changed: () => void
+  readonly onCapacityChange: () => void
   /** The final callback. `error` is set if the connection never became ready. */
   readonly closed: (error: Error | undefined) => void
 }
@@ -70,11 +70,11 @@ export class PooledHttp2Connection implements ConnectionHost {
   private readonly core: ClientConnection
   private readonly ticker: NodeJS.Timeout
   /** The SETTINGS timeout, which runs until the connection can first accept a request. */
-  private deadline: NodeJS.Timeout | undefined
-  private isLate = false
+  private settingsTimer: NodeJS.Timeout | undefined
+  private hasTimedOut = false
   private resetCount = 0
   private unreadBytes = 0
-  private usedMs = performance.now()
+  private lastUsedMs = performance.now()
   /** When the first request was sent since data last arrived from the service. */
   private silentSinceMs: number | undefined
   /**
@@ -84,32 +84,32 @@ export class PooledHttp2Connection implements ConnectionHost {
 
   constructor(socket: Socket, options: Http2ConnectionOptions) {
     this.options = options
-    this.socket = new Http2Socket(socket, options.turn)
+    this.socket = new Http2Socket(socket, options.flusher)
     const config = {
       ...DEFAULT_CONNECTION_CONFIG,
       streamsMax: options.streamsMax,
       headBytesMax: options.headBytesMax,
-      fieldsMax: FIELDS_MAX,
+      headersMax: HEADERS_MAX,
       // The windows and the budget already bound memory, so never reset a slow client's stream.
       heldBytesMax: Number.POSITIVE_INFINITY,
       budget: options.budget,
     }
     this.core = new ClientConnection(config, this, performance.now())
-    this.socket.start(this.core, () => this.received())
+    this.socket.start(this.core, () => this.afterRead())
     this.ticker = setInterval(() => this.tick(), TICK_MS).unref()
-    this.deadline = setTimeout(() => {
-      this.isLate = true
+    this.settingsTimer = setTimeout(() => {
+      this.hasTimedOut = true
       this.core.close(ErrorCode.none)
     }, SETTINGS_TIMEOUT_MS).unref()
   }
 
   /** Whether the connection is still waiting for SETTINGS that allow a stream. */
   get isStarting(): boolean {
-    return this.deadline !== undefined
+    return this.settingsTimer !== undefined
   }
 
   /** Whether the connection can accept another request now. */
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     if (this.isStarting) return false
     // Even with a very short maximum age, serve the requests that waited for this connection.
     if (this.core.hasOpened && performance.now() >= this.options.retireAtMs) this.retire()
@@ -120,8 +120,8 @@ export class PooledHttp2Connection implements ConnectionHost {
    * Whether the connection can accept a request and has send window for `creditBytes`. Go's server
    * replenishes the connection window only as handlers read, so one unread body blocks all others.
    */
-  takes(creditBytes: number): boolean {
-    return this.hasRoom && this.core.sendWindowBytes >= creditBytes
+  canAccept(creditBytes: number): boolean {
+    return this.hasCapacity && this.core.sendWindowBytes >= creditBytes
   }
 
   /** Why the socket failed, if it did. */
@@ -132,11 +132,11 @@ export class PooledHttp2Connection implements ConnectionHost {
   /** Sends a request head. Requires `hasCapacity`. */
   request(head: Omit<RequestHead, 'scheme'>, hasBody: boolean, handler: StreamHandler): Stream {
     const { scheme } = this.options
-    const { method, authority = this.options.authority, path, fields } = head
-    const stream = this.core.open({ method, scheme, authority, path, fields }, hasBody, handler)
+    const { method, authority = this.options.authority, path, headers } = head
+    const stream = this.core.open({ method, scheme, authority, path, headers }, hasBody, handler)
     assert(stream !== undefined, 'the connection must have capacity for the request')
-    this.usedMs = performance.now()
-    this.silentSinceMs ??= this.usedMs
+    this.lastUsedMs = performance.now()
+    this.silentSinceMs ??= this.lastUsedMs
     return stream
   }
 
@@ -160,7 +160,7 @@ export class PooledHttp2Connection implements ConnectionHost {
   }
 
   /** Updates the connection's health from the way a stream closed. */
-  streamClosed(cause: Cause | undefined): void {
+  streamClosed(cause: CloseCause | undefined): void {
     if (cause === undefined || cause.code === ErrorCode.none) this.hasServed = true
     else if (requiresHttp1(cause)) this.options.requiresHttp1()
     // Node rejects requests with this code while other streams use up the session's memory.
@@ -187,9 +187,9 @@ export class PooledHttp2Connection implements ConnectionHost {
     return performance.now()
   }
 
-  closed(cause: Cause | undefined): void {
+  closed(cause: CloseCause | undefined): void {
     clearInterval(this.ticker)
-    clearTimeout(this.deadline)
+    clearTimeout(this.settingsTimer)
     this.socket.close()
     if (this.isStarting && cause !== undefined && requiresHttp1(cause)) this.options.requiresHttp1()
     this.options.closed(this.isStarting ? this.startError(cause) : undefined)
@@ -200,29 +200,32 @@ export class PooledHttp2Connection implements ConnectionHost {
     if (this.resetCount === RESETS_MAX) this.retire()
   }
 
-  private startError(cause: Cause | undefined): Error {
-    if (this.isLate) return DIAL_TIMED_OUT
+  private startError(cause: CloseCause | undefined): Error {
+    if (this.hasTimedOut) return DIAL_TIMED_OUT
     if (this.socket.error !== undefined) return this.socket.error
-    const left: Cause = { kind: 'peer-go-away', code: ErrorCode.none, detail: 'going away' }
-    const ending: Cause = { ...(cause ?? left), isUnprocessed: true }
-    if (this.core.peerSettings !== undefined) return new Http2Error(ending)
-    return new Http2Error(ending, 'the service sent no HTTP/2 settings: it may not speak HTTP/2')
+    const goAway: CloseCause = { kind: 'peer-go-away', code: ErrorCode.none, detail: 'going away' }
+    const closeCause: CloseCause = { ...(cause ?? goAway), isUnprocessed: true }
+    if (this.core.peerSettings !== undefined) return new Http2Error(closeCause)
+    return new Http2Error(
+      closeCause,
+      'the service sent no HTTP/2 settings: it may not speak HTTP/2',
+    )
   }
 
-  private received(): void {
+  private afterRead(): void {
     this.silentSinceMs = undefined
     if (this.isStarting && this.core.peerSettings !== undefined && this.core.canOpen) {
-      clearTimeout(this.deadline)
-      this.deadline = undefined
+      clearTimeout(this.settingsTimer)
+      this.settingsTimer = undefined
     }
-    this.options.changed()
+    this.options.onCapacityChange()
   }
 
   private tick(): void {
     const nowMs = performance.now()
     const { idleTimeoutMs } = this.options
     this.core.tick(nowMs)
-    if (this.core.streamCount > 0 || this.isStarting) this.usedMs = nowMs
-    else if (idleTimeoutMs > 0 && nowMs - this.usedMs >= idleTimeoutMs) this.retire()
+    if (this.core.streamCount > 0 || this.isStarting) this.lastUsedMs = nowMs
+    else if (idleTimeoutMs > 0 && nowMs - this.lastUsedMs >= idleTimeoutMs) this.retire()
   }
 }

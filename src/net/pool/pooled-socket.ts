@@ -1,7 +1,7 @@
 import { Socket } from 'node:net'
 import { assert } from '../../std/assert.ts'
-import type { Flushable, TurnFlush } from '../loop/turn-flush.ts'
-import { inTurns, TurnShare } from '../loop/turn-share.ts'
+import type { Flushable, BatchFlusher } from '../loop/batch-flusher.ts'
+import { readWithQuota, LoopQuota } from '../loop/loop-quota.ts'
 
 /** The current user of a pooled socket. */
 export interface PooledSocketHandler {
@@ -20,13 +20,13 @@ export interface PooledSocketHandler {
 type WriteCallback = (error?: Error | null) => void
 
 /** How many bytes may be queued before the connection is established. More causes backpressure. */
-const WAITING_BYTES_MAX = 64 * 1024
+const PENDING_BYTES_MAX = 64 * 1024
 
 /**
  * After this many reads, a response is subject to the event-loop quota. Each TLS record is one
  * read, however small, so a service that writes a few bytes at a time could monopolize the loop.
  */
-const FREE_READS = 64
+const QUOTA_EXEMPT_READS = 64
 
 /**
  * A pooled connection to a service. Writes are queued while it is being dialled. Socket listeners
@@ -37,8 +37,8 @@ const FREE_READS = 64
 export class PooledSocket implements Flushable {
   /** Undefined until connected. */
   socket: Socket | undefined
-  private waiting: (Uint8Array | string)[] = []
-  private waitingBytes = 0
+  private pendingWrites: (Uint8Array | string)[] = []
+  private pendingBytes = 0
   private cancelDial: (() => void) | undefined
   /** Replaces the socket if the service turns out to have closed it before the first write. */
   private redial: (() => void) | undefined
@@ -59,9 +59,9 @@ export class PooledSocket implements Flushable {
   /** The ID of the client connection that this socket is pinned to by connection-bound auth. */
   boundTo: string | undefined
   /** Set after connection-bound auth from an unknown client connection, which forbids any reuse. */
-  isSpent = false
-  private readonly turn: TurnFlush
-  private readonly share: TurnShare
+  isUnreusable = false
+  private readonly flusher: BatchFlusher
+  private readonly quota: LoopQuota
   /** The number of reads that make up `receivedBytes`. */
   private readCount = 0
   private onData: (chunk: Buffer) => void = () => {}
@@ -69,10 +69,14 @@ export class PooledSocket implements Flushable {
   private writeError: Error | undefined
 
   /** `quota` limits the event-loop time of long responses, and is shared by the pool's sockets. */
-  constructor(user: PooledSocketHandler | undefined, turn: TurnFlush, share = new TurnShare()) {
-    this.share = share
+  constructor(
+    user: PooledSocketHandler | undefined,
+    flusher: BatchFlusher,
+    quota = new LoopQuota(),
+  ) {
+    this.quota = quota
     this.user = user
-    this.turn = turn
+    this.flusher = flusher
   }
 
   /** Starts dialling. The result is always reported asynchronously. */
@@ -86,7 +90,7 @@ export class PooledSocket implements Flushable {
 
   /** Pins the socket to one client connection, because it may now be authenticated as a user. */
   bind(connectionId: string | undefined): void {
-    if (connectionId === undefined) this.isSpent = true
+    if (connectionId === undefined) this.isUnreusable = true
     else this.boundTo = connectionId
   }
 
@@ -97,7 +101,7 @@ export class PooledSocket implements Flushable {
 
   /** Whether the writer must wait for `drained`. */
   get needsDrain(): boolean {
-    return this.socket?.writableNeedDrain === true || this.waitingBytes > WAITING_BYTES_MAX
+    return this.socket?.writableNeedDrain === true || this.pendingBytes > PENDING_BYTES_MAX
   }
 
   pause(): void {
@@ -115,13 +119,13 @@ export class PooledSocket implements Flushable {
   write(bytes: Uint8Array | string): void {
     const socket = this.socket
     if (socket === undefined || this.redial !== undefined) {
-      this.waiting.push(bytes)
-      this.waitingBytes += bytes.length
+      this.pendingWrites.push(bytes)
+      this.pendingBytes += bytes.length
       return
     }
     if (socket.writableCorked === 0) {
       socket.cork()
-      this.turn.add(this)
+      this.flusher.add(this)
     }
     socket.write(bytes, 'latin1')
   }
@@ -138,11 +142,11 @@ export class PooledSocket implements Flushable {
     // Undo `deferWriteErrors`, so that the new owner sees write errors.
     Reflect.deleteProperty(socket, '_write')
     Reflect.deleteProperty(socket, '_writev')
-    this.unhear(socket)
+    this.removeListeners(socket)
     return socket
   }
 
-  private unhear(socket: Socket): void {
+  private removeListeners(socket: Socket): void {
     socket.off('data', this.onData)
     socket.off('end', this.onEnd)
     socket.off('drain', this.onDrain)
@@ -156,7 +160,7 @@ export class PooledSocket implements Flushable {
     this.redial = undefined
     this.cancelDial?.()
     this.cancelDial = undefined
-    this.waiting = []
+    this.pendingWrites = []
     this.socket?.destroy()
   }
 
@@ -166,15 +170,15 @@ export class PooledSocket implements Flushable {
     this.deferWriteErrors(socket)
     // Data on an idle socket must close it immediately, before another request can take it.
     const read = (chunk: Buffer): void => void this.read(chunk)
-    const isFree = (): boolean =>
-      this.user === undefined || this.receivedBytes === 0 || this.readCount < FREE_READS
-    this.onData = inTurns(socket, this.share, read, isFree)
+    const isExempt = (): boolean =>
+      this.user === undefined || this.receivedBytes === 0 || this.readCount < QUOTA_EXEMPT_READS
+    this.onData = readWithQuota(socket, this.quota, read, isExempt)
     socket.on('data', this.onData)
     socket.on('end', this.onEnd)
     socket.on('drain', this.onDrain)
     socket.on('error', this.onError)
     socket.on('close', this.onClose)
-    this.sendWaiting(socket)
+    this.flushPending(socket)
   }
 
   /** Cancels the pending dial and takes over the connection of an idle socket instead. */
@@ -191,11 +195,11 @@ export class PooledSocket implements Flushable {
     this.connect(socket.resume())
   }
 
-  private sendWaiting(socket: Socket): void {
-    const hasHeld = this.waitingBytes > WAITING_BYTES_MAX
-    this.waitingBytes = 0
-    for (const bytes of this.waiting.splice(0)) this.write(bytes)
-    if (hasHeld && !socket.writableNeedDrain) this.onDrain()
+  private flushPending(socket: Socket): void {
+    const hadBackpressure = this.pendingBytes > PENDING_BYTES_MAX
+    this.pendingBytes = 0
+    for (const bytes of this.pendingWrites.splice(0)) this.write(bytes)
+    if (hadBackpressure && !socket.writableNeedDrain) this.onDrain()
   }
 
   /**
@@ -203,13 +207,13 @@ export class PooledSocket implements Flushable {
    * A FIN that has already arrived is reported within two event-loop iterations. In that case
    * `redial` transparently gets another socket.
    */
-  lookBeforeWriting(redial: () => void): void {
+  checkBeforeWriting(redial: () => void): void {
     this.redial = redial
     setImmediate(() =>
       setImmediate(() => {
         if (this.redial !== redial) return
         this.redial = undefined
-        if (this.socket !== undefined) this.sendWaiting(this.socket)
+        if (this.socket !== undefined) this.flushPending(this.socket)
       }),
     )
   }
@@ -218,7 +222,7 @@ export class PooledSocket implements Flushable {
   private replace(redial: () => void): void {
     const { socket } = this
     if (socket !== undefined) {
-      this.unhear(socket)
+      this.removeListeners(socket)
       socket.on('error', () => {})
       socket.destroy()
     }

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { TurnFlush } from '../loop/turn-flush.ts'
+import { BatchFlusher } from '../loop/batch-flusher.ts'
 import { DIAL_TIMEOUT_MS, isDialFailure } from '../socket/dial-failure.ts'
 import { SocketPool } from './socket-pool.ts'
 
@@ -13,7 +13,7 @@ test('SocketPool: a service whose TLS handshake times out is reported as unreach
   const pool = new SocketPool({
     address: { host: '127.0.0.1', port: server.address().port },
     tls: () => ({ connectOptions: () => ({}) }),
-    turn: new TurnFlush(),
+    flusher: new BatchFlusher(),
   })
   const lost = new Promise((resolve) => {
     pool.dial({ lost: resolve })

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { createServer } from 'node:tls'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { readCertificate, TestAuthority } from '../../../test/support/certificates.ts'
-import { TurnFlush } from '../loop/turn-flush.ts'
+import { BatchFlusher } from '../loop/batch-flusher.ts'
 import { HandshakeQueue, HANDSHAKES_MAX } from './handshake-queue.ts'
 import { SocketPool } from './socket-pool.ts'
 
@@ -25,7 +25,7 @@ async function start(reuse = 'all') {
   const tls = vi.fn(() => ({ connectOptions: (host) => ({ host, ca }) }))
   const address = { host: '127.0.0.1', port: server.address().port }
   const options = { address, tls, handshakes, reuse, idleMax: 10, ageMaxMs: 0, keepAliveMs: 0 }
-  const pool = new SocketPool({ ...options, idleTimeoutMs: 600_000, turn: new TurnFlush() })
+  const pool = new SocketPool({ ...options, idleTimeoutMs: 600_000, flusher: new BatchFlusher() })
   onTestFinished(() => {
     vi.useRealTimers()
     pool.close()
@@ -36,7 +36,7 @@ async function start(reuse = 'all') {
     const echoed = new Promise((resolve) => {
       received = (bytes) => resolve(String(bytes))
     })
-    const pooled = pool.obtain({ client, received, lost() {}, ended() {} }, isReplayable)
+    const pooled = pool.acquire({ client, received, lost() {}, ended() {} }, isReplayable)
     pooled.write(client)
     onTestFinished(() => pooled.destroy())
     return { pooled, echoed }

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { SocketPool } from './socket-pool.ts'
 import type { PooledSocket, PooledSocketHandler } from './pooled-socket.ts'
 import type { SocketPoolOptions } from './socket-pool.ts'
-import { TurnFlush } from '../loop/turn-flush.ts'
+import { BatchFlusher } from '../loop/batch-flusher.ts'
 
 /** A user that records its events. */
 class Noting implements PooledSocketHandler {
@@ -80,7 +80,7 @@ function pool(options: Partial<SocketPoolOptions> = {}): SocketPool {
     keepAliveMs: 0,
     ageMaxMs: 0,
     reuse: 'all',
-    turn: new TurnFlush(),
+    flusher: new BatchFlusher(),
     ...options,
   })
   pools.push(made)
@@ -162,7 +162,7 @@ test('SocketPool: closes the oldest pinned socket when there are too many', asyn
 test('SocketPool: does not reuse a socket authenticated by an unknown client', async () => {
   const from = pool()
   const spent = await dialled(from)
-  spent.isSpent = true
+  spent.isUnreusable = true
   from.release(spent)
   expect(socketOf(spent).destroyed).toBe(true)
 })
@@ -294,7 +294,7 @@ test.each([
     const from = pool({ reuse })
     const idle = await dialled(from)
     from.release(idle)
-    expect(from.obtain(new Noting(), safe) === idle).toBe(used)
+    expect(from.acquire(new Noting(), safe) === idle).toBe(used)
   },
 )
 
@@ -305,7 +305,7 @@ test('SocketPool: a non-idempotent request gets another socket after a FIN', asy
   // The FIN has arrived, but the event loop has not reported it yet.
   await new Promise<void>((resolve) => peers[0]?.end(resolve))
   const user = new Noting()
-  const pooled = from.obtain(user, false)
+  const pooled = from.acquire(user, false)
   pooled.write('a head')
   await user.until(() => user.text === 'hi')
   expect(peers).toHaveLength(2)
@@ -322,6 +322,6 @@ test('SocketPool: after the service closes an idle socket early, only non-idempo
   const closed = once(socketOf(early), 'close')
   peers[0]?.end()
   await closed
-  expect(from.obtain(new Noting(), false)).not.toBe(idle)
-  expect(from.obtain(new Noting(), true)).toBe(idle)
+  expect(from.acquire(new Noting(), false)).not.toBe(idle)
+  expect(from.acquire(new Noting(), true)).toBe(idle)
 })

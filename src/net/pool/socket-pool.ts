@@ -10,13 +10,13 @@ import { PooledSocket } from './pooled-socket.ts'
 import type { PooledSocketHandler } from './pooled-socket.ts'
 import { DIAL_TIMED_OUT, DIAL_TIMEOUT_MS } from '../socket/dial-failure.ts'
 import {
-  type Dialled,
+  type DialCallback,
   type ServiceDialer,
   SocketDialer,
   type SocketOptions,
 } from '../socket/socket-dialer.ts'
-import type { TurnFlush } from '../loop/turn-flush.ts'
-import { TurnShare } from '../loop/turn-share.ts'
+import type { BatchFlusher } from '../loop/batch-flusher.ts'
+import { LoopQuota } from '../loop/loop-quota.ts'
 
 export interface SocketPoolOptions {
   readonly address: HostPort
@@ -36,9 +36,9 @@ export interface SocketPoolOptions {
   readonly reuse: 'all' | 'idempotent' | 'none'
   /** The interval of TCP keep-alive probes. 0 disables them. */
   readonly keepAliveMs: number
-  readonly turn: TurnFlush
+  readonly flusher: BatchFlusher
   /** While the service is known to offer HTTP/1.1, each handshake verifies that with ALPN. */
-  readonly offer?: Pick<Http1Offer, 'isOffered' | 'doubt'> | undefined
+  readonly offer?: Pick<Http1Offer, 'isOffered' | 'invalidate'> | undefined
   /** Limits concurrent handshakes with a TLS service. */
   readonly handshakes?: HandshakeQueue | undefined
 }
@@ -55,7 +55,7 @@ export interface SocketPoolOptions {
 export class SocketPool {
   private readonly options: SocketPoolOptions
   private readonly dialer: ServiceDialer
-  private readonly share = new TurnShare(LONG_RESPONSES_TURN_MS)
+  private readonly quota = new LoopQuota(LONG_RESPONSE_QUOTA_MS)
   private readonly idle: PooledSocket[] = []
   /**
    * Idle sockets that are pinned to one client connection (NTLM or Negotiate authentication), keyed
@@ -66,7 +66,7 @@ export class SocketPool {
    * Sockets whose dial waits for a handshake slot. Each may take over a connection that its client
    * releases in the meantime.
    */
-  private readonly waiting = new FairQueue<PooledSocket>(Number.POSITIVE_INFINITY)
+  private readonly queued = new FairQueue<PooledSocket>(Number.POSITIVE_INFINITY)
   /**
    * All sockets read into this buffer. Received bytes are processed or copied before the next read.
    */
@@ -76,7 +76,7 @@ export class SocketPool {
    * expires.
    */
   private earlyCloseMs = Number.POSITIVE_INFINITY
-  private earlyCloseUntilMs = 0
+  private earlyCloseExpiresAtMs = 0
   private sweeper: NodeJS.Timeout | undefined
   private closed = false
 
@@ -133,54 +133,54 @@ export class SocketPool {
    * Returns an idle socket or dials a new one. A request that is not safe to retry gets a new
    * socket if the service might close the idle one before the request arrives.
    */
-  obtain(user: PooledSocketHandler, isReplayable: boolean): PooledSocket {
+  acquire(user: PooledSocketHandler, isReplayable: boolean): PooledSocket {
     const { reuse } = this.options
     if (reuse === 'none' || (reuse === 'idempotent' && !isReplayable)) return this.dial(user)
     // A client that already has dials queued gets no idle socket. Otherwise its burst would take
     // every connection that other clients release.
-    const isInLine = this.waiting.size > 0 && this.waiting.peek(user.client ?? '') !== undefined
-    const idleMaxMs = isReplayable ? Number.POSITIVE_INFINITY : this.freshMs()
-    const pooled = isInLine ? undefined : this.take(user, idleMaxMs)
-    if (pooled === undefined) return this.dialOrWait(user, isReplayable)
-    if (!isReplayable) this.lookBeforeWriting(pooled)
+    const hasQueuedDials = this.queued.size > 0 && this.queued.peek(user.client ?? '') !== undefined
+    const idleMaxMs = isReplayable ? Number.POSITIVE_INFINITY : this.safeIdleMs()
+    const pooled = hasQueuedDials ? undefined : this.take(user, idleMaxMs)
+    if (pooled === undefined) return this.dialOrQueue(user, isReplayable)
+    if (!isReplayable) this.checkBeforeWriting(pooled)
     return pooled
   }
 
-  private lookBeforeWriting(pooled: PooledSocket): void {
-    pooled.lookBeforeWriting(() => {
-      this.closedIdle(pooled)
-      this.connect(pooled, this.onreadOf(pooled))
+  private checkBeforeWriting(pooled: PooledSocket): void {
+    pooled.checkBeforeWriting(() => {
+      this.recordIdleClose(pooled)
+      this.connect(pooled, this.readOptions(pooled))
     })
   }
 
-  private dialOrWait(user: PooledSocketHandler, isReplayable: boolean): PooledSocket {
-    const hasToWait = this.options.handshakes?.isFull === true
+  private dialOrQueue(user: PooledSocketHandler, isReplayable: boolean): PooledSocket {
+    const mustQueue = this.options.handshakes?.isFull === true
     const pooled = this.dial(user)
-    if (!hasToWait) return pooled
+    if (!mustQueue) return pooled
     pooled.isReplayable = isReplayable
-    this.waiting.add(user.client ?? '', pooled)
+    this.queued.add(user.client ?? '', pooled)
     return pooled
   }
 
   /** If `released` is still idle, hands its connection to the client's first queued socket. */
-  private handToWaiting(client: string, released: PooledSocket): void {
-    const pooled = this.waiting.peek(client)
+  private handOverToQueued(client: string, released: PooledSocket): void {
+    const pooled = this.queued.peek(client)
     const at = this.idle.lastIndexOf(released)
     if (pooled === undefined || at < 0 || !released.isUsable) return
     this.idle.splice(at, 1)
-    if (!pooled.isReplayable) this.lookBeforeWriting(pooled)
+    if (!pooled.isReplayable) this.checkBeforeWriting(pooled)
     pooled.takeOver(released)
   }
 
   /** Opens a new connection. Bytes that are written before it exists are queued. */
   dial(user: PooledSocketHandler): PooledSocket {
-    const pooled: PooledSocket = new PooledSocket(user, this.options.turn, this.share)
-    pooled.closedIdle = () => this.closedIdle(pooled)
-    this.connect(pooled, this.onreadOf(pooled))
+    const pooled: PooledSocket = new PooledSocket(user, this.options.flusher, this.quota)
+    pooled.closedIdle = () => this.recordIdleClose(pooled)
+    this.connect(pooled, this.readOptions(pooled))
     return pooled
   }
 
-  private onreadOf(pooled: PooledSocket): OnReadOpts {
+  private readOptions(pooled: PooledSocket): OnReadOpts {
     return {
       buffer: this.readBuffer,
       callback: (byteCount, buffer) => pooled.read(buffer.subarray(0, byteCount)),
@@ -188,34 +188,34 @@ export class SocketPool {
   }
 
   /** Returns how long a socket may have been idle to carry a request that is not safe to retry. */
-  private freshMs(): number {
-    const isKnown = performance.now() < this.earlyCloseUntilMs
-    return isKnown ? Math.min(FRESH_MS, this.earlyCloseMs * EARLY_CLOSE_SHARE) : FRESH_MS
+  private safeIdleMs(): number {
+    const isKnown = performance.now() < this.earlyCloseExpiresAtMs
+    return isKnown ? Math.min(SAFE_IDLE_MS, this.earlyCloseMs * EARLY_CLOSE_FRACTION) : SAFE_IDLE_MS
   }
 
   /**
    * Records the idle time after which the service closed a socket, to estimate its keep-alive
    * timeout.
    */
-  private closedIdle({ idleSinceMs }: PooledSocket): void {
+  private recordIdleClose({ idleSinceMs }: PooledSocket): void {
     const nowMs = performance.now()
     const idleMs = nowMs - idleSinceMs
-    const isKnown = nowMs < this.earlyCloseUntilMs
+    const isKnown = nowMs < this.earlyCloseExpiresAtMs
     this.earlyCloseMs = isKnown ? Math.min(this.earlyCloseMs, idleMs) : idleMs
-    this.earlyCloseUntilMs = nowMs + EARLY_CLOSE_MEMORY_MS
+    this.earlyCloseExpiresAtMs = nowMs + EARLY_CLOSE_TTL_MS
   }
 
   /** Dials a connection that can leave the pool after a protocol upgrade. */
   dialDetachable(user: PooledSocketHandler): PooledSocket {
-    const pooled = new PooledSocket(user, this.options.turn, this.share)
+    const pooled = new PooledSocket(user, this.options.flusher, this.quota)
     this.connect(pooled, undefined)
     return pooled
   }
 
   /** Adds an already established connection to the pool. */
   adopt(socket: Socket): void {
-    const pooled: PooledSocket = new PooledSocket(undefined, this.options.turn, this.share)
-    pooled.closedIdle = () => this.closedIdle(pooled)
+    const pooled: PooledSocket = new PooledSocket(undefined, this.options.flusher, this.quota)
+    pooled.closedIdle = () => this.recordIdleClose(pooled)
     this.limitAge(pooled)
     pooled.connect(socket)
     this.release(pooled)
@@ -242,46 +242,50 @@ export class SocketPool {
       // A TLS socket has its own buffers.
       ...(onread !== undefined && tls === undefined && { onread }),
     }
-    pooled.dial((done) => this.openInTurn(pooled, options, done))
+    pooled.dial((done) => this.openWithSlot(pooled, options, done))
   }
 
   /**
    * Dials once a handshake slot is free. The wait does not count towards the dial timeout, because
    * one client's burst would then make the service appear unreachable to all clients.
    */
-  private openInTurn(pooled: PooledSocket, options: SocketOptions, done: Dialled): () => void {
+  private openWithSlot(
+    pooled: PooledSocket,
+    options: SocketOptions,
+    done: DialCallback,
+  ): () => void {
     const { handshakes } = this.options
     if (handshakes === undefined) return this.open(options, done)
     const client = pooled.user?.client ?? ''
     let cancel: (() => void) | undefined
-    const withdraw = handshakes.add(client, (over) => {
-      this.waiting.remove(client, pooled)
+    const dequeue = handshakes.add(client, (release) => {
+      this.queued.remove(client, pooled)
       const cancelDial = this.open(options, (outcome) => {
-        if (outcome instanceof Socket) outcome.once('secureConnect', over).once('close', over)
-        else over()
+        if (outcome instanceof Socket) outcome.once('secureConnect', release).once('close', release)
+        else release()
         done(outcome)
       })
       cancel = () => {
         cancelDial()
-        over()
+        release()
       }
     })
     return () => {
-      this.waiting.remove(client, pooled)
-      withdraw()
+      this.queued.remove(client, pooled)
+      dequeue()
       cancel?.()
     }
   }
 
   /** Dials within the timeout. Returns a function that cancels the dial. */
-  private open(options: SocketOptions, done: Dialled): () => void {
+  private open(options: SocketOptions, done: DialCallback): () => void {
     const { address, tls, dialTimeoutMs = DIAL_TIMEOUT_MS } = this.options
     const host = address.host === '' ? 'localhost' : address.host
-    let secured: Socket | undefined
+    let tlsSocket: Socket | undefined
     const timer = setTimeout(() => {
       cancel()
-      if (secured === undefined) done(DIAL_TIMED_OUT)
-      else secured.destroy(DIAL_TIMED_OUT)
+      if (tlsSocket === undefined) done(DIAL_TIMED_OUT)
+      else tlsSocket.destroy(DIAL_TIMED_OUT)
     }, dialTimeoutMs).unref()
     const stopTimer = (): void => clearTimeout(timer)
     let cancel = this.dialer.dial({ ...address, host }, options, (outcome) => {
@@ -290,8 +294,8 @@ export class SocketPool {
         stopTimer()
         return done(outcome)
       }
-      secured = this.secure({ ...tls().connectOptions(host), socket: outcome })
-      done(secured.once('secureConnect', stopTimer).once('close', stopTimer))
+      tlsSocket = this.startTls({ ...tls().connectOptions(host), socket: outcome })
+      done(tlsSocket.once('secureConnect', stopTimer).once('close', stopTimer))
     })
     return () => {
       stopTimer()
@@ -299,12 +303,12 @@ export class SocketPool {
     }
   }
 
-  private secure(options: ConnectionOptions): Socket {
+  private startTls(options: ConnectionOptions): Socket {
     const { offer } = this.options
     if (offer?.isOffered !== true) return connectTls(options)
     const socket = connectTls({ ...options, ALPNProtocols: ['http/1.1'] })
     const verify = (): void => {
-      if (socket.alpnProtocol !== 'http/1.1') offer.doubt()
+      if (socket.alpnProtocol !== 'http/1.1') offer.invalidate()
     }
     return socket.once('error', verify).once('secureConnect', () => {
       socket.off('error', verify)
@@ -318,15 +322,15 @@ export class SocketPool {
     const isLimited = pooled.boundTo === undefined
     const isOld = isLimited && pooled.retireAtMs <= performance.now()
     const isFull = isLimited && this.idle.length >= this.options.idleMax
-    if (this.closed || isFull || isOld || pooled.isSpent || !pooled.isUsable) {
+    if (this.closed || isFull || isOld || pooled.isUnreusable || !pooled.isUsable) {
       pooled.destroy()
       return
     }
-    if (this.waiting.size > 0) {
+    if (this.queued.size > 0) {
       const client = pooled.user?.client ?? ''
       // Deferred, because the exchange closes the socket if it finds extra bytes after the
       // response.
-      setImmediate(() => this.handToWaiting(client, pooled))
+      setImmediate(() => this.handOverToQueued(client, pooled))
     }
     pooled.user = undefined
     pooled.reused = true
@@ -381,16 +385,16 @@ const SWEEP_INTERVAL_MS = 1_000
  * The time per event-loop iteration for reading long responses. The real cost is several times
  * higher, because Node decrypts TLS records outside the timed reads.
  */
-const LONG_RESPONSES_TURN_MS = 0.1
+const LONG_RESPONSE_QUOTA_MS = 0.1
 
 /**
  * A request that is not safe to retry only reuses connections that have been idle for less than
  * this.
  */
-const FRESH_MS = 1_000
+const SAFE_IDLE_MS = 1_000
 /** The fraction of the service's observed keep-alive timeout that is considered safe. */
-const EARLY_CLOSE_SHARE = 0.1
-const EARLY_CLOSE_MEMORY_MS = 60_000
+const EARLY_CLOSE_FRACTION = 0.1
+const EARLY_CLOSE_TTL_MS = 60_000
 
 /** The maximum age is shortened by a random fraction of up to this much. */
 const AGE_JITTER = 0.2

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { errorCode } from '../../std/errors.ts'
-import { connectionBelow } from './socket-below-tls.ts'
+import { getUnderlyingSocket } from './underlying-socket.ts'
 
 /**
  * Resets a connection (RST), so that the peer cannot mistake it for a clean close. For TLS, the
@@ -10,8 +10,8 @@ import { connectionBelow } from './socket-below-tls.ts'
  */
 export function abortSocket(socket: Socket): void {
   if (socket instanceof TLSSocket) {
-    const below = connectionBelow(socket)
-    if (below !== undefined) resetSocket(below)
+    const tcpSocket = getUnderlyingSocket(socket)
+    if (tcpSocket !== undefined) resetSocket(tcpSocket)
     socket.destroy()
   } else {
     resetSocket(socket)

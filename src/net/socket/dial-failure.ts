@@ -27,7 +27,7 @@ export function isDialFailure(error: unknown): boolean {
 }
 
 /** Go's wording for system errors, to match the logs of the Go Piko. */
-const WORDS: Readonly<Record<string, string>> = {
+const SYSTEM_ERROR_MESSAGES: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'connection refused',
   ECONNRESET: 'connection reset by peer',
   EHOSTUNREACH: 'no route to host',
@@ -39,14 +39,14 @@ const WORDS: Readonly<Record<string, string>> = {
 
 /** Returns a readable description of a system error, such as `connection refused`. */
 export function explainSystemError(error: Error): string {
-  return WORDS[errorCode(error) ?? ''] ?? describeError(error)
+  return SYSTEM_ERROR_MESSAGES[errorCode(error) ?? ''] ?? describeError(error)
 }
 
 /** Formats a dial error, for example `dial tcp 127.0.0.1:3000: connection refused`. */
 export function describeDialFailure(error: Error, target: SocketAddress): string {
   if ('path' in target) return `dial unix ${target.path}: ${explainSystemError(error)}`
   if (error instanceof AggregateError) {
-    return error.errors.map((each: Error) => describeDialFailure(each, target)).join(', ')
+    return error.errors.map((inner: Error) => describeDialFailure(inner, target)).join(', ')
   }
   if ('syscall' in error && error.syscall === 'getaddrinfo') {
     return `dial tcp: lookup ${target.host}: ${explainSystemError(error)}`
@@ -63,7 +63,7 @@ export function describeServiceFailure(
   service: SocketAddress,
   dialer: ServiceDialer,
 ): string {
-  const refusal = dialer.explain?.(error)
-  if (refusal === undefined) return describeDialFailure(error, service)
-  return `tls ${formatSocketAddress(service)}: ${refusal}`
+  const explanation = dialer.explain?.(error)
+  if (explanation === undefined) return describeDialFailure(error, service)
+  return `tls ${formatSocketAddress(service)}: ${explanation}`
 }

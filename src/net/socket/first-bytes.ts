@@ -18,7 +18,7 @@ export function addFirstStep(server: Server, step: ConnectionStep): void {
 
 export interface FirstBytesOptions {
   /** Consumes the next chunk. Returns true once it has seen enough. */
-  readonly take: (chunk: Buffer) => boolean
+  readonly onChunk: (chunk: Buffer) => boolean
   /** The timeout for the initial bytes; 0 disables it. */
   readonly timeoutMs: number
   /**
@@ -32,30 +32,33 @@ export interface FirstBytesOptions {
  * Peeks at the start of a connection, leaving the bytes in the socket. Almost all clients send them
  * in one chunk. If the connection fails in the meantime, it is closed and `done` is not called.
  */
-export function readFirstBytes(socket: Socket, { take, timeoutMs, done }: FirstBytesOptions): void {
+export function readFirstBytes(
+  socket: Socket,
+  { onChunk, timeoutMs, done }: FirstBytesOptions,
+): void {
   const first = socket.read() as Buffer | null
   const chunks = first === null ? [] : [first]
-  const decide = (): void => {
+  const unshiftAndFinish = (): void => {
     const bytes = chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks)
     if (bytes.length > 0) socket.unshift(bytes)
     done()
   }
-  if (first !== null && take(first)) return decide()
+  if (first !== null && onChunk(first)) return unshiftAndFinish()
   const destroy = (): void => void socket.destroy()
   const stop = (): void => {
     clearTimeout(timer)
-    socket.off('readable', readOn).off('error', destroy).off('close', stop)
+    socket.off('readable', onReadable).off('error', destroy).off('close', stop)
   }
   const finish = (): void => {
     stop()
-    decide()
+    unshiftAndFinish()
   }
-  const readOn = (): void => {
+  const onReadable = (): void => {
     const next = socket.read() as Buffer | null
     if (next !== null) chunks.push(next)
     // `read` returns null at EOF.
-    if (next === null || take(next)) finish()
+    if (next === null || onChunk(next)) finish()
   }
   const timer = timeoutMs === 0 ? undefined : setTimeout(finish, timeoutMs)
-  socket.on('readable', readOn).on('error', destroy).once('close', stop)
+  socket.on('readable', onReadable).on('error', destroy).once('close', stop)
 }

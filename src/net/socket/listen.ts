@@ -17,10 +17,14 @@ const BACKLOG = 4_096
  * Starts listening and returns the bound address, with the actual port if 0 was requested.
  * `portName` (such as `proxy`) appears in errors. Rejects with a ListenError.
  */
-export async function listen(server: Server, address: HostPort, what: string): Promise<HostPort> {
+export async function listen(
+  server: Server,
+  address: HostPort,
+  portName: string,
+): Promise<HostPort> {
   await new Promise<void>((resolve, reject) => {
     const fail = (cause: Error): void => {
-      reject(listenError(address, what, cause))
+      reject(listenError(address, portName, cause))
     }
     server.once('error', fail)
     server.listen(
@@ -50,7 +54,7 @@ export function adoptConnection(server: Server, socket: Socket): void {
   server.emit('connection', socket)
 }
 
-const PRIVILEGES =
+const PRIVILEGED_PORT_HINT =
   'ports below 1024 need privileges: on Linux, give the service ' +
   'AmbientCapabilities=CAP_NET_BIND_SERVICE, or lower net.ipv4.ip_unprivileged_port_start ' +
   'with sysctl'
@@ -58,23 +62,23 @@ const PRIVILEGES =
 /** Builds the error for a failed bind. `inUseHint` is the suggested fix if the port is in use. */
 export function listenError(
   address: HostPort,
-  what: string,
+  portName: string,
   cause: Error,
-  ifTaken = 'stop the process that uses it or choose another port',
+  inUseHint = 'stop the process that uses it or choose another port',
 ): ListenError {
-  return new ListenError('listen', explain(address, what, cause, ifTaken), { cause })
+  return new ListenError('listen', explain(address, portName, cause, inUseHint), { cause })
 }
 
-function explain(address: HostPort, what: string, cause: Error, ifTaken: string): string {
-  const place = `${what} port: listen on ${formatHostPort(address)}`
+function explain(address: HostPort, portName: string, cause: Error, inUseHint: string): string {
+  const prefix = `${portName} port: listen on ${formatHostPort(address)}`
   switch (errorCode(cause)) {
     case 'EADDRINUSE':
-      return `${place}: port ${address.port} is already in use; ${ifTaken}`
+      return `${prefix}: port ${address.port} is already in use; ${inUseHint}`
     case 'EACCES':
-      return `${place}: not permitted; ${PRIVILEGES}`
+      return `${prefix}: not permitted; ${PRIVILEGED_PORT_HINT}`
     case 'EADDRNOTAVAIL':
-      return `${place}: this machine has no such address`
+      return `${prefix}: this machine has no such address`
     default:
-      return `${place}: failed`
+      return `${prefix}: failed`
   }
 }

@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
-import { proxyHeaderOf } from '../../first-bytes/proxy-header.ts'
+import { encodeProxyHeader } from '../../first-bytes/proxy-header.ts'
 import type { HostPort } from '../../std/host-port.ts'
-import { connectionBelow } from './socket-below-tls.ts'
+import { getUnderlyingSocket } from './underlying-socket.ts'
 
 /**
  * Returns the peer's IP, or '' if the socket is closed. A dual-stack socket reports IPv4 peers as
@@ -20,7 +20,7 @@ export function withPeerPort(socket: Socket, host: string): HostPort {
 /** Builds the PROXY protocol header that identifies a socket's client to a service. */
 export function proxyHeaderFor(socket: Socket, clientAddress: string): Uint8Array {
   const { localAddress = '', localPort = 0 } = socket
-  return proxyHeaderOf({
+  return encodeProxyHeader({
     client: withPeerPort(socket, clientAddress),
     destination: { host: localAddress, port: localPort },
   })
@@ -41,7 +41,7 @@ export function hasProxiedPeer(socket: Socket): boolean {
 
 /** Copies an overridden remote address from the underlying TCP socket to a TLS socket. */
 export function inheritPeer(socket: TLSSocket): void {
-  const below = connectionBelow(socket)
-  if (below === undefined || !hasProxiedPeer(below)) return
-  setPeer(socket, { host: below.remoteAddress ?? '', port: below.remotePort ?? 0 })
+  const tcpSocket = getUnderlyingSocket(socket)
+  if (tcpSocket === undefined || !hasProxiedPeer(tcpSocket)) return
+  setPeer(socket, { host: tcpSocket.remoteAddress ?? '', port: tcpSocket.remotePort ?? 0 })
 }

@@ -19,7 +19,7 @@ export function readProxiedClient(socket: Socket, { timeoutMs, done }: ProxiedCl
   let bytes: Buffer = Buffer.alloc(0)
   readFirstBytes(socket, {
     timeoutMs,
-    take: (chunk) => {
+    onChunk: (chunk) => {
       bytes = bytes.length === 0 ? chunk : Buffer.concat([bytes, chunk])
       header = readProxyHeader(bytes)
       return header !== undefined

@@ -23,7 +23,7 @@ export interface SocketOptions {
  * Called once, with the connected socket or with an error if no address could be reached. A data
  * listener added synchronously in this callback misses nothing.
  */
-export type Dialled = (outcome: Socket | Error) => void
+export type DialCallback = (outcome: Socket | Error) => void
 
 type TcpConnectOptions = NetConnectOpts & TcpSocketConnectOpts
 
@@ -38,7 +38,7 @@ export function formatSocketAddress(address: SocketAddress): string {
 const UNIX_PATH_BYTES_MAX = 107
 
 /** Parses `unix:/path`. Returns undefined for other addresses, or if the path is too long. */
-export function unixPathOf(addr: string): string | undefined {
+export function parseUnixPath(addr: string): string | undefined {
   const path = /^unix:\/*(\/[^\0/][^\0]*)$/.exec(addr)?.[1]
   return Buffer.byteLength(path ?? '') > UNIX_PATH_BYTES_MAX ? undefined : path
 }
@@ -53,7 +53,7 @@ export interface ServiceDialer extends Pick<SocketDialer, 'dial'> {
 export interface DialerHost {
   readonly lookup: (
     host: string,
-    found: (error: Error | null, addresses: readonly LookupAddress[]) => void,
+    callback: (error: Error | null, addresses: readonly LookupAddress[]) => void,
   ) => void
   readonly connect: (options: TcpConnectOptions) => Socket
 }
@@ -61,12 +61,12 @@ export interface DialerHost {
 /**
  * The Connection Attempt Delay: how long to wait before starting the next attempt (RFC 8305 §5).
  */
-const HEAD_START_MS = 250
+const ATTEMPT_DELAY_MS = 250
 /**
  * The delay grows with each attempt, so that a slow link is not loaded with all of them at once.
  */
-const HEAD_START_GROWTH = 1.5
-const HEAD_START_MAX_MS = 2_000
+const ATTEMPT_DELAY_FACTOR = 1.5
+const ATTEMPT_DELAY_MAX_MS = 2_000
 /** Maximum number of addresses to try for one host name. */
 const ADDRESSES_MAX = 32
 /** How long an address is tried last after it failed to connect within its attempt delay. */
@@ -74,7 +74,7 @@ const AVOID_MS = 60_000
 const AVOIDED_MAX = 1_024
 
 const SYSTEM: DialerHost = {
-  lookup: (host, found) => lookupName(host, { all: true }, found),
+  lookup: (host, callback) => lookupName(host, { all: true }, callback),
   connect: connectTcp,
 }
 
@@ -101,7 +101,7 @@ export class SocketDialer {
   }
 
   /** Returns a function that cancels the dial, after which `done` is not called. */
-  dial(target: SocketAddress, options: SocketOptions, done: Dialled): () => void {
+  dial(target: SocketAddress, options: SocketOptions, done: DialCallback): () => void {
     if ('path' in target) return dialPath(target.path, options, done)
     const family = isIP(target.host)
     if (family !== 0) return this.race([{ address: target.host, family }], target, options, done)
@@ -123,16 +123,16 @@ export class SocketDialer {
     addresses: readonly LookupAddress[],
     target: HostPort,
     options: SocketOptions,
-    done: Dialled,
+    done: DialCallback,
   ): () => void {
-    return this.race(this.sorted(addresses), target, options, done)
+    return this.race(this.sortAddresses(addresses), target, options, done)
   }
 
   private race(
     addresses: readonly LookupAddress[],
     { port }: HostPort,
     options: SocketOptions,
-    done: Dialled,
+    done: DialCallback,
   ): () => void {
     const race = new DialRace(addresses, {
       connect: ({ address, family }) =>
@@ -149,15 +149,15 @@ export class SocketDialer {
    * Keeps the resolver's order, but interleaves families (RFC 8305 §4) and puts avoided addresses
    * last.
    */
-  private sorted(addresses: readonly LookupAddress[]): readonly LookupAddress[] {
+  private sortAddresses(addresses: readonly LookupAddress[]): readonly LookupAddress[] {
     const first = addresses.filter(({ family }) => family === addresses[0]?.family)
     const second = addresses.filter(({ family }) => family !== addresses[0]?.family)
-    const mixed = first.length >= second.length ? first : second
-    const inTurn = mixed.flatMap((_, i) => [first[i] ?? [], second[i] ?? []].flat())
+    const longer = first.length >= second.length ? first : second
+    const interleaved = longer.flatMap((_, i) => [first[i] ?? [], second[i] ?? []].flat())
     const nowMs = performance.now()
     const isAvoided = ({ address }: LookupAddress): boolean =>
       (this.avoided.get(address) ?? 0) > nowMs
-    return [...inTurn.filter((a) => !isAvoided(a)), ...inTurn.filter(isAvoided)].slice(
+    return [...interleaved.filter((a) => !isAvoided(a)), ...interleaved.filter(isAvoided)].slice(
       0,
       ADDRESSES_MAX,
     )
@@ -174,7 +174,7 @@ interface RaceHost {
   /** Called if the address failed, or did not connect within its attempt delay. */
   readonly slow: (address: LookupAddress) => void
   readonly connected: (address: LookupAddress) => void
-  readonly done: Dialled
+  readonly done: DialCallback
 }
 
 /** The concurrent attempts of one dial. */
@@ -183,8 +183,8 @@ class DialRace {
   private readonly host: RaceHost
   private readonly running = new Set<Socket>()
   private readonly errors: Error[] = []
-  private begun = 0
-  private headStartMs = HEAD_START_MS
+  private startedCount = 0
+  private attemptDelayMs = ATTEMPT_DELAY_MS
   private timer: NodeJS.Timeout | undefined
 
   constructor(addresses: readonly LookupAddress[], host: RaceHost) {
@@ -195,19 +195,19 @@ class DialRace {
   /** Starts the next attempt, if any addresses remain. */
   next(): void {
     clearTimeout(this.timer)
-    const address = this.addresses[this.begun]
+    const address = this.addresses[this.startedCount]
     if (address === undefined) return
-    this.begun += 1
+    this.startedCount += 1
     const socket = this.host.connect(address)
     this.running.add(socket)
-    socket.once('connect', () => this.won(socket, address))
-    socket.on('error', (error) => this.failed(socket, address, error))
-    if (this.begun === this.addresses.length) return
+    socket.once('connect', () => this.onConnected(socket, address))
+    socket.on('error', (error) => this.onFailed(socket, address, error))
+    if (this.startedCount === this.addresses.length) return
     this.timer = setTimeout(() => {
       this.host.slow(address)
       this.next()
-    }, this.headStartMs)
-    this.headStartMs = Math.min(HEAD_START_MAX_MS, this.headStartMs * HEAD_START_GROWTH)
+    }, this.attemptDelayMs)
+    this.attemptDelayMs = Math.min(ATTEMPT_DELAY_MAX_MS, this.attemptDelayMs * ATTEMPT_DELAY_FACTOR)
   }
 
   /** Destroys the sockets of all attempts in progress. */
@@ -217,7 +217,7 @@ class DialRace {
     this.running.clear()
   }
 
-  private won(socket: Socket, address: LookupAddress): void {
+  private onConnected(socket: Socket, address: LookupAddress): void {
     if (!this.running.delete(socket)) return
     this.end()
     socket.removeAllListeners('error')
@@ -225,16 +225,16 @@ class DialRace {
     this.host.done(socket)
   }
 
-  private failed(socket: Socket, address: LookupAddress, error: Error): void {
+  private onFailed(socket: Socket, address: LookupAddress, error: Error): void {
     if (!this.running.delete(socket)) return
     this.errors.push(error)
     this.host.slow(address)
-    if (this.begun < this.addresses.length) this.next()
-    else if (this.running.size === 0) this.host.done(allFailed(this.errors))
+    if (this.startedCount < this.addresses.length) this.next()
+    else if (this.running.size === 0) this.host.done(combineErrors(this.errors))
   }
 }
 
-function dialPath(path: string, options: SocketOptions, done: Dialled): () => void {
+function dialPath(path: string, options: SocketOptions, done: DialCallback): () => void {
   const socket = connectTcp({ ...options, path })
   socket.once('connect', () => {
     socket.removeAllListeners('error')
@@ -251,7 +251,7 @@ function dialPath(path: string, options: SocketOptions, done: Dialled): () => vo
  * Combines errors as Node does: a single error as is, or an AggregateError with the first one's
  * code.
  */
-function allFailed(errors: readonly Error[]): Error {
+function combineErrors(errors: readonly Error[]): Error {
   const [first] = errors
   if (first !== undefined && errors.length === 1) return first
   return Object.assign(new AggregateError(errors), {

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 
 /** Chunks up to this size are coalesced, which is cheaper than several writes. */
-const JOINED_BYTES_MAX = 4_096
+const COALESCED_BYTES_MAX = 4_096
 
 /** A batch this large is flushed early, so that window updates keep the upstreams sending. */
 const BATCH_BYTES_MAX = 96 * 1024
@@ -18,11 +18,11 @@ export interface SocketOutputHandler {
 export class SocketOutput {
   private readonly socket: Socket
   private readonly handler: SocketOutputHandler
-  private pieces: Uint8Array[] = []
-  private pieceBytes = 0
+  private chunks: Uint8Array[] = []
+  private chunkBytes = 0
   private isCongested = false
   /** When data was first queued, or when the socket last accepted a batch. */
-  private movedMs = 0
+  private lastProgressMs = 0
 
   constructor(socket: Socket, handler: SocketOutputHandler) {
     this.socket = socket
@@ -30,23 +30,23 @@ export class SocketOutput {
   }
 
   add(bytes: Uint8Array): void {
-    this.pieces.push(bytes)
-    this.pieceBytes += bytes.length
-    if (this.pieceBytes >= BATCH_BYTES_MAX) this.flush()
+    this.chunks.push(bytes)
+    this.chunkBytes += bytes.length
+    if (this.chunkBytes >= BATCH_BYTES_MAX) this.flush()
   }
 
   flush(): void {
-    const { pieces, socket } = this
-    if (pieces.length === 0) return
-    this.pieces = []
-    this.pieceBytes = 0
+    const { chunks, socket } = this
+    if (chunks.length === 0) return
+    this.chunks = []
+    this.chunkBytes = 0
     if (!socket.writable) return
-    if (socket.writableLength === 0) this.movedMs = performance.now()
-    const runs = withRunsJoined(pieces)
+    if (socket.writableLength === 0) this.lastProgressMs = performance.now()
+    const runs = coalesceSmallChunks(chunks)
     const last = runs.pop() as Uint8Array
     socket.cork()
     for (const run of runs) socket.write(run)
-    socket.write(last, this.written)
+    socket.write(last, this.onWritten)
     socket.uncork()
     if (this.isCongested || socket.writableLength < UNSENT_BYTES_MAX) return
     this.isCongested = true
@@ -55,25 +55,25 @@ export class SocketOutput {
 
   /** How long the socket has had pending data without making progress. */
   stalledMs(nowMs: number): number {
-    return this.socket.writableLength === 0 ? 0 : nowMs - this.movedMs
+    return this.socket.writableLength === 0 ? 0 : nowMs - this.lastProgressMs
   }
 
-  private readonly written = (error?: Error | null): void => {
-    this.movedMs = performance.now()
+  private readonly onWritten = (error?: Error | null): void => {
+    this.lastProgressMs = performance.now()
     if (error || !this.isCongested) return
     this.isCongested = this.socket.writableLength >= UNSENT_BYTES_MAX
     this.handler.congested(this.isCongested)
   }
 }
 
-function withRunsJoined(pieces: readonly Uint8Array[]): Uint8Array[] {
+function coalesceSmallChunks(chunks: readonly Uint8Array[]): Uint8Array[] {
   const runs: Uint8Array[] = []
   let start = 0
-  for (let end = 0; end <= pieces.length; end++) {
-    const piece = pieces[end]
-    if (piece !== undefined && piece.length <= JOINED_BYTES_MAX) continue
-    if (end > start) runs.push(Buffer.concat(pieces.slice(start, end)))
-    if (piece !== undefined) runs.push(piece)
+  for (let end = 0; end <= chunks.length; end++) {
+    const chunk = chunks[end]
+    if (chunk !== undefined && chunk.length <= COALESCED_BYTES_MAX) continue
+    if (end > start) runs.push(Buffer.concat(chunks.slice(start, end)))
+    if (chunk !== undefined) runs.push(chunk)
     start = end + 1
   }
   return runs

@@ -1,9 +1,9 @@
 import type { Socket } from 'node:net'
 import { peerReason, type YamuxError } from '../../yamux/errors.ts'
 import { abortSocket } from './abort-socket.ts'
-import { closeGently } from './close-gently.ts'
+import { closeGracefully } from './close-gracefully.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
-import type { ClientConnection } from './disappeared-clients.ts'
+import type { TrackedConnection } from './abandoned-connections.ts'
 
 /** The subset of a tunnel stream that a service connection needs. */
 export type SplicedStream = Pick<
@@ -38,12 +38,12 @@ const LINGER_MS = 500
  * The socket must allow half-open connections. Its `error` event is handled here. Resetting the
  * stream directly does not affect the socket, so call `reset` on the splice as well.
  */
-export class Splice implements StreamHandler, ClientConnection {
+export class Splice implements StreamHandler, TrackedConnection {
   private readonly stream: SplicedStream
   private readonly socket: Socket
   /** Bytes written to the socket that have not yet been reported to the stream as consumed. */
-  private owedBytes = 0
-  private isOver = false
+  private unconsumedBytes = 0
+  private isFinished = false
   private readonly halfCloses: boolean
   /** The reason that the peer gave for resetting the stream, if any. */
   peerReason: string | undefined
@@ -61,14 +61,14 @@ export class Splice implements StreamHandler, ClientConnection {
     this.socket = socket
     stream.attach(this)
     socket.on('data', (chunk: Buffer) => {
-      if (!this.isOver && !stream.write(chunk)) socket.pause()
+      if (!this.isFinished && !stream.write(chunk)) socket.pause()
     })
     socket.on('end', () => this.socketEnded())
-    socket.on('drain', () => this.repay())
-    socket.on('error', () => this.broke())
+    socket.on('drain', () => this.reportConsumed())
+    socket.on('error', () => this.onSocketLost())
     socket.once('close', () => {
       // After a clean close, the stream flushes its queued data on its own.
-      if (!socket.readableEnded || !stream.peerEnded) this.broke()
+      if (!socket.readableEnded || !stream.peerEnded) this.onSocketLost()
       closed()
     })
   }
@@ -92,15 +92,15 @@ export class Splice implements StreamHandler, ClientConnection {
     else this.finish()
   }
 
-  disappear(): void {
+  resetAbandoned(): void {
     this.stream.reset()
     this.reset()
   }
 
   data(bytes: Uint8Array): void {
-    if (this.isOver) return this.stream.consumed(bytes.length)
-    this.owedBytes += bytes.length
-    if (this.socket.write(bytes)) this.repay()
+    if (this.isFinished) return this.stream.consumed(bytes.length)
+    this.unconsumedBytes += bytes.length
+    if (this.socket.write(bytes)) this.reportConsumed()
   }
 
   end(): void {
@@ -120,19 +120,19 @@ export class Splice implements StreamHandler, ClientConnection {
 
   /** Ends both directions: flushes queued data each way and accepts no more. */
   private finish(): void {
-    if (this.isOver) return
-    this.isOver = true
+    if (this.isFinished) return
+    this.isFinished = true
     this.stream.end()
-    closeGently(this.socket, LINGER_MS)
+    closeGracefully(this.socket, LINGER_MS)
   }
 
-  private broke(): void {
-    if (!this.isOver) this.stream.reset()
+  private onSocketLost(): void {
+    if (!this.isFinished) this.stream.reset()
   }
 
-  private repay(): void {
-    const owedBytes = this.owedBytes
-    this.owedBytes = 0
-    if (owedBytes > 0) this.stream.consumed(owedBytes)
+  private reportConsumed(): void {
+    const unconsumedBytes = this.unconsumedBytes
+    this.unconsumedBytes = 0
+    if (unconsumedBytes > 0) this.stream.consumed(unconsumedBytes)
   }
 }

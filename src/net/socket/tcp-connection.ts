@@ -2,8 +2,8 @@ import { Socket } from 'node:net'
 import { describeServiceFailure, explainSystemError } from './dial-failure.ts'
 import { formatSocketAddress, type ServiceDialer, type SocketAddress } from './socket-dialer.ts'
 import { Splice, type SplicedStream } from './socket-splice.ts'
-import type { ClientConnection } from './disappeared-clients.ts'
-import { plainReason, type ServiceFailure } from '../../protocol/service-failure.ts'
+import type { TrackedConnection } from './abandoned-connections.ts'
+import { sanitizeReason, type ServiceFailure } from '../../protocol/service-failure.ts'
 import { CodedError } from '../../std/errors.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { StreamHandler } from '../../yamux/session.ts'
@@ -51,15 +51,15 @@ export interface TcpConnectionOptions {
  *
  * Client data that arrives during the dial is buffered, bounded by the flow-control window.
  */
-export class TcpConnection implements StreamHandler, ClientConnection {
+export class TcpConnection implements StreamHandler, TrackedConnection {
   private readonly stream: SplicedStream
   private readonly options: TcpConnectionOptions
   private readonly cancelDial: () => void
   private readonly timer: NodeJS.Timeout | undefined
-  private readonly early: Uint8Array[] = []
+  private readonly earlyData: Uint8Array[] = []
   private hasEnded = false
   /** Set if the client ended both directions before the service accepted the connection. */
-  private whole: YamuxError | undefined
+  private earlyClose: YamuxError | undefined
   private isClosed = false
   private socket: Socket | undefined
   private splice: Splice | undefined
@@ -69,7 +69,7 @@ export class TcpConnection implements StreamHandler, ClientConnection {
     this.options = options
     const { dialer, service, timeoutMs } = options
     stream.attach(this)
-    if (timeoutMs > 0) this.timer = setTimeout(() => this.expire(timeoutMs), timeoutMs)
+    if (timeoutMs > 0) this.timer = setTimeout(() => this.onTimeout(timeoutMs), timeoutMs)
     const socketOptions = {
       allowHalfOpen: true,
       noDelay: true,
@@ -79,7 +79,7 @@ export class TcpConnection implements StreamHandler, ClientConnection {
     this.cancelDial = dialer.dial(service, socketOptions, (outcome) => {
       if (outcome instanceof Socket) this.connected(outcome)
       else if (outcome instanceof ForbiddenDial) this.forbid(outcome)
-      else this.unreachable(outcome)
+      else this.failUnreachable(outcome)
     })
   }
 
@@ -99,7 +99,7 @@ export class TcpConnection implements StreamHandler, ClientConnection {
     return this.splice?.progress ?? 0
   }
 
-  disappear(): void {
+  resetAbandoned(): void {
     this.abort()
   }
 
@@ -113,7 +113,7 @@ export class TcpConnection implements StreamHandler, ClientConnection {
   // Stream events while the dial is in progress.
 
   data(bytes: Uint8Array): void {
-    this.early.push(bytes)
+    this.earlyData.push(bytes)
   }
 
   end(): void {
@@ -126,8 +126,8 @@ export class TcpConnection implements StreamHandler, ClientConnection {
 
   reset(error?: YamuxError): void {
     // Keep dialling, so that the data the client already sent is delivered to the service.
-    if (error?.code === 'ended' && this.early.length > 0) {
-      this.whole = error
+    if (error?.code === 'ended' && this.earlyData.length > 0) {
+      this.earlyClose = error
       return
     }
     this.cancelDial()
@@ -139,7 +139,7 @@ export class TcpConnection implements StreamHandler, ClientConnection {
     this.socket = socket
     let failure: ServiceFailure | undefined
     const ended = (error?: Error): void => {
-      failure ??= this.silentEnd(socket, error)
+      failure ??= this.detectEmptyResponse(socket, error)
     }
     socket.once('end', ended)
     socket.once('error', ended)
@@ -149,19 +149,22 @@ export class TcpConnection implements StreamHandler, ClientConnection {
     const splice: Splice = new Splice(
       this.stream,
       socket,
-      () => this.close(failure ?? cutByNode(splice.peerReason)),
+      () => this.close(failure ?? toNodeAbortFailure(splice.peerReason)),
       this.options.halfCloses,
     )
     this.splice = splice
-    for (const bytes of this.early.splice(0)) splice.data(bytes)
-    if (this.whole !== undefined) splice.reset(this.whole)
+    for (const bytes of this.earlyData.splice(0)) splice.data(bytes)
+    if (this.earlyClose !== undefined) splice.reset(this.earlyClose)
     else if (this.hasEnded) splice.end()
   }
 
   /**
    * Returns a failure if the service closed while the client was still waiting for the first byte.
    */
-  private silentEnd(socket: Socket, error: Error | undefined): ServiceFailure | undefined {
+  private detectEmptyResponse(
+    socket: Socket,
+    error: Error | undefined,
+  ): ServiceFailure | undefined {
     if (socket.bytesRead > 0 || this.stream.peerEnded || this.stream.isClosed) return undefined
     const { dialer } = this.options
     const service = formatSocketAddress(this.options.service)
@@ -169,18 +172,18 @@ export class TcpConnection implements StreamHandler, ClientConnection {
       error === undefined
         ? `${service} closed the connection before it sent anything`
         : `read tcp ${service}: ${dialer.explain?.(error) ?? explainSystemError(error)}`
-    return { cause: 'service_failed', reason: plainReason(reason) }
+    return { cause: 'service_failed', reason: sanitizeReason(reason) }
   }
 
-  private expire(timeoutMs: number): void {
+  private onTimeout(timeoutMs: number): void {
     this.cancelDial()
-    this.unreachable(timeout(timeoutMs))
+    this.failUnreachable(connectTimeoutError(timeoutMs))
   }
 
   /** Declines the stream. No data has reached the service, so another upstream can be tried. */
-  private unreachable(error: Error): void {
+  private failUnreachable(error: Error): void {
     const { service, dialer } = this.options
-    const reason = plainReason(describeServiceFailure(error, service, dialer))
+    const reason = sanitizeReason(describeServiceFailure(error, service, dialer))
     this.stream.decline(reason)
     this.close({ cause: 'service_unreachable', reason })
   }
@@ -200,10 +203,10 @@ export class TcpConnection implements StreamHandler, ClientConnection {
 }
 
 /** Returns a failure if the node aborted the request, for example on a response timeout. */
-function cutByNode(reason: string | undefined): ServiceFailure | undefined {
+function toNodeAbortFailure(reason: string | undefined): ServiceFailure | undefined {
   return reason === undefined ? undefined : { cause: 'service_failed', reason }
 }
 
-function timeout(timeoutMs: number): ConnectTimeout {
+function connectTimeoutError(timeoutMs: number): ConnectTimeout {
   return new ConnectTimeout('connect-timeout', `the service did not accept within ${timeoutMs} ms`)
 }

@@ -5,19 +5,19 @@ import {
   type ClientHello,
   ClientHelloReader,
 } from '../../first-bytes/client-hello.ts'
-import { hostNameOf } from '../../std/host-name.ts'
+import { normalizeHost } from '../../std/host-name.ts'
 import { type ConnectionStep, readFirstBytes } from '../socket/first-bytes.ts'
 import type { CertificatePair } from './server-tls.ts'
 import { MIN_TLS_VERSION } from './tls-versions.ts'
 
 /** The timeout for the ClientHello, and again for the rest of the handshake. */
-const STEP_MS = 10_000
+const TIMEOUT_MS = 10_000
 
 /** The pending TLS-ALPN-01 challenges (RFC 8737) that a CA is about to validate. */
 export interface AlpnChallenges {
   /** Whether any challenge is pending. If not, ClientHellos are not inspected. */
   isPending(): boolean
-  certificateOf(name: string): CertificatePair | undefined
+  getCertificate(name: string): CertificatePair | undefined
 }
 
 /**
@@ -33,11 +33,11 @@ export function alpnChallengeStep(challenges: AlpnChallenges): ConnectionStep {
     const reader = new ClientHelloReader()
     let hello: ClientHello
     readFirstBytes(socket, {
-      timeoutMs: STEP_MS,
-      take: (chunk) => (hello = reader.read(chunk)) !== undefined,
+      timeoutMs: TIMEOUT_MS,
+      onChunk: (chunk) => (hello = reader.read(chunk)) !== undefined,
       done: () => {
         const name = hello?.kind === 'hello' && hello.isAcme ? hello.serverName : undefined
-        const pair = name === undefined ? undefined : challenges.certificateOf(hostNameOf(name))
+        const pair = name === undefined ? undefined : challenges.getCertificate(normalizeHost(name))
         if (pair === undefined) next()
         else respond(socket, pair)
       },
@@ -51,9 +51,9 @@ function respond(socket: Socket, { cert, key }: CertificatePair): void {
     key,
     minVersion: MIN_TLS_VERSION,
     ALPNProtocols: [ACME_PROTOCOL],
-    handshakeTimeout: STEP_MS,
+    handshakeTimeout: TIMEOUT_MS,
   })
-    .on('secureConnection', (secured) => secured.on('error', () => {}).destroySoon())
-    .on('tlsClientError', (_error, secured) => secured.destroy())
+    .on('secureConnection', (tlsSocket) => tlsSocket.on('error', () => {}).destroySoon())
+    .on('tlsClientError', (_error, tlsSocket) => tlsSocket.destroy())
     .emit('connection', socket)
 }

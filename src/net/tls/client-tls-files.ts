@@ -2,8 +2,8 @@ import { statSync } from 'node:fs'
 import type { Logger } from '../../log/logger.ts'
 import { describeError } from '../../std/errors.ts'
 import { ClientTls } from './client-tls.ts'
-import { type CertificateFiles, readAuthorities, readCertificate } from './pem-files.ts'
-import { inPlace } from './tls-error.ts'
+import { type CertificateFiles, readCaBundle, readCertificate } from './pem-files.ts'
+import { withSectionPrefix } from './tls-error.ts'
 
 /** TLS client settings. Files are given as paths to PEM, and '' means unset. */
 export interface ClientTlsSettings extends CertificateFiles {
@@ -19,28 +19,28 @@ export interface ClientTlsSettings extends CertificateFiles {
 export class ClientTlsFiles {
   private readonly settings: ClientTlsSettings
   private readonly logger: Logger
-  private readonly place: string
+  private readonly section: string
   private tls: ClientTls
   /** The fingerprint of the files when they were last read. */
-  private seen: string
+  private fingerprint: string
 
   /** `section` names the settings in error messages, such as `connect: tls`. Throws a TlsError. */
-  constructor(settings: ClientTlsSettings, place: string, logger: Logger) {
+  constructor(settings: ClientTlsSettings, section: string, logger: Logger) {
     this.settings = settings
-    this.place = place
+    this.section = section
     this.logger = logger
-    this.seen = this.look()
-    this.tls = inPlace(place, () => loadClientTls(settings))
+    this.fingerprint = this.computeFingerprint()
+    this.tls = withSectionPrefix(section, () => loadClientTls(settings))
   }
 
   /** The current configuration, reloaded first if the files have changed. */
   get current(): ClientTls {
-    const now = this.look()
-    if (now === this.seen) return this.tls
-    this.seen = now
+    const latest = this.computeFingerprint()
+    if (latest === this.fingerprint) return this.tls
+    this.fingerprint = latest
     try {
-      this.tls = inPlace(this.place, () => loadClientTls(this.settings))
-      this.logger.info('certificates reloaded', { setting: this.place })
+      this.tls = withSectionPrefix(this.section, () => loadClientTls(this.settings))
+      this.logger.info('certificates reloaded', { setting: this.section })
     } catch (error) {
       const reason = describeError(error)
       this.logger.error('certificates not reloaded; keeping the previous ones', { reason })
@@ -48,9 +48,9 @@ export class ClientTlsFiles {
     return this.tls
   }
 
-  private look(): string {
+  private computeFingerprint(): string {
     const { cert, key, rootCas } = this.settings
-    return [cert, key, rootCas].map(stateOf).join('\n')
+    return [cert, key, rootCas].map(fingerprintFile).join('\n')
   }
 }
 
@@ -64,7 +64,7 @@ export function loadClientTls({
 }: ClientTlsSettings): ClientTls {
   return new ClientTls({
     ...(cert !== '' && readCertificate({ cert, key })),
-    ...(rootCas !== '' && { rootCas: readAuthorities(rootCas, 'root cas') }),
+    ...(rootCas !== '' && { rootCas: readCaBundle(rootCas, 'root cas') }),
     ...(serverName !== '' && { serverName }),
     insecureSkipVerify,
   })
@@ -74,7 +74,7 @@ export function loadClientTls({
  * Returns a fingerprint that changes when the file is written or replaced (following symlinks), or
  * '' if it does not exist.
  */
-function stateOf(path: string): string {
+function fingerprintFile(path: string): string {
   const stats = path === '' ? undefined : statSync(path, { bigint: true, throwIfNoEntry: false })
   return stats === undefined ? '' : `${stats.ino} ${stats.size} ${stats.mtimeNs}`
 }

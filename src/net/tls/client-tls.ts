@@ -41,8 +41,8 @@ export class ClientTls {
     this.rejectUnauthorized = !insecureSkipVerify
     this.options = { ca: rootCas, cert, key, minVersion: MIN_TLS_VERSION }
     // The default CA list is large and may never be needed, so it is loaded on the first dial.
-    if (rootCas !== undefined) this.context = contextOf(this.options)
-    else if (cert !== undefined) contextOf({ cert, key })
+    if (rootCas !== undefined) this.context = createContext(this.options)
+    else if (cert !== undefined) createContext({ cert, key })
   }
 
   /**
@@ -50,7 +50,7 @@ export class ClientTls {
    */
   connectOptions(host: string): ConnectionOptions {
     const { rejectUnauthorized } = this
-    const secureContext = (this.context ??= this.trustingDefault())
+    const secureContext = (this.context ??= this.createDefaultContext())
     const name = this.serverName ?? host
     return {
       secureContext,
@@ -61,16 +61,16 @@ export class ClientTls {
     }
   }
 
-  private trustingDefault(): SecureContext {
+  private createDefaultContext(): SecureContext {
     if (!this.hasCertificate) return DEFAULT_TRUST.sharedContext(this.options)
-    return contextOf({ ...this.options, ca: [...DEFAULT_TRUST.list] })
+    return createContext({ ...this.options, ca: [...DEFAULT_TRUST.list] })
   }
 }
 
 /** The CAs that are trusted when none are configured. */
 const DEFAULT_TRUST = new DefaultTrust()
 
-function contextOf(options: SecureContextOptions): SecureContext {
+function createContext(options: SecureContextOptions): SecureContext {
   try {
     return createSecureContext(options)
   } catch (cause) {

@@ -1,7 +1,7 @@
 import type { PeerCertificate } from 'node:tls'
 import { errorCode } from '../../std/errors.ts'
 
-const UNKNOWN_AUTHORITY =
+const UNKNOWN_CA =
   'its certificate is signed by an authority that is not trusted here; name that as root CA'
 const CLIENT_CERTIFICATE_REFUSED = 'it does not accept the client certificate'
 const HANDSHAKE_REFUSED =
@@ -11,11 +11,11 @@ const NO_TLS = 'it does not speak TLS; a URL that begins with http:// reaches it
 
 /** Explanations for Node's certificate verification errors, by error code. */
 const BY_CODE: Readonly<Record<string, string>> = {
-  UNABLE_TO_VERIFY_LEAF_SIGNATURE: UNKNOWN_AUTHORITY,
-  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: UNKNOWN_AUTHORITY,
-  UNABLE_TO_GET_ISSUER_CERT: UNKNOWN_AUTHORITY,
-  SELF_SIGNED_CERT_IN_CHAIN: UNKNOWN_AUTHORITY,
-  DEPTH_ZERO_SELF_SIGNED_CERT: UNKNOWN_AUTHORITY,
+  UNABLE_TO_VERIFY_LEAF_SIGNATURE: UNKNOWN_CA,
+  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: UNKNOWN_CA,
+  UNABLE_TO_GET_ISSUER_CERT: UNKNOWN_CA,
+  SELF_SIGNED_CERT_IN_CHAIN: UNKNOWN_CA,
+  DEPTH_ZERO_SELF_SIGNED_CERT: UNKNOWN_CA,
   CERT_HAS_EXPIRED: 'its certificate has expired',
   CERT_NOT_YET_VALID: 'its certificate is not valid yet; is this clock right?',
   CERT_REVOKED: 'its certificate was revoked',
@@ -39,19 +39,19 @@ const BY_REASON: readonly (readonly [RegExp, string])[] = [
  */
 export function explainTlsFailure(error: Error, hasCertificate: boolean): string | undefined {
   const code = errorCode(error) ?? ''
-  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return wrongName(error)
-  const known = BY_CODE[code]
-  if (known !== undefined) return known
+  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return describeNameMismatch(error)
+  const explanation = BY_CODE[code]
+  if (explanation !== undefined) return explanation
   const reason = /SSL routines:[^:]*:([^:]+)/.exec(error.message)?.[1]
   if (reason !== undefined) {
-    return BY_REASON.find(([words]) => words.test(reason))?.[1] ?? `TLS failed: ${reason}`
+    return BY_REASON.find(([pattern]) => pattern.test(reason))?.[1] ?? `TLS failed: ${reason}`
   }
   // Node's servers close without an alert when they reject a client certificate.
   if (code !== 'ECONNRESET' || !hasCertificate) return undefined
   return 'it closed the connection; perhaps it does not accept the client certificate'
 }
 
-function wrongName(error: Error & { host?: unknown; cert?: PeerCertificate }): string {
+function describeNameMismatch(error: Error & { host?: unknown; cert?: PeerCertificate }): string {
   const { host, cert } = error
   const names = cert?.subjectaltname ?? 'no name'
   return `its certificate is for ${names}, not for ${String(host)}`

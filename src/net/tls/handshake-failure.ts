@@ -1,7 +1,7 @@
 import type { TLSSocket } from 'node:tls'
 import { errorCode, toError } from '../../std/errors.ts'
 import { peerAddress } from '../socket/peer-address.ts'
-import { connectionBelow } from '../socket/socket-below-tls.ts'
+import { getUnderlyingSocket } from '../socket/underlying-socket.ts'
 
 /** A failed TLS handshake on a listening port, usually from a scanner or a misconfigured client. */
 export interface HandshakeFailure {
@@ -28,8 +28,10 @@ export function handshakeFailure(
 ): HandshakeFailure {
   const isPlain = PLAIN_CODES.has(errorCode(error) ?? '')
   return {
-    clientIp: peerAddress(connectionBelow(socket) ?? socket),
-    reason: isPlain ? 'the client does not speak TLS' : reasonOf(error, socket, hadNoCertificate),
+    clientIp: peerAddress(getUnderlyingSocket(socket) ?? socket),
+    reason: isPlain
+      ? 'the client does not speak TLS'
+      : describeReason(error, socket, hadNoCertificate),
     isPlain,
   }
 }
@@ -42,17 +44,17 @@ const PLAIN_CODES = new Set(['ERR_SSL_HTTP_REQUEST', 'ERR_SSL_WRONG_VERSION_NUMB
 /** The OpenSSL errors when the server has no certificate, in TLS 1.2 and 1.3 respectively. */
 const WITHOUT_CERTIFICATE = /no shared cipher|no suitable signature algorithm/
 
-function reasonOf(error: Error, socket: TLSSocket, hadNoCertificate: boolean): string {
+function describeReason(error: Error, socket: TLSSocket, hadNoCertificate: boolean): string {
   if (hadNoCertificate && WITHOUT_CERTIFICATE.test(error.message)) {
     return socket.servername
       ? `no certificate for ${socket.servername} yet; see piko status certificates`
       : 'the client sent no SNI, and the port has no tls.cert'
   }
   // Node sets this to a code such as CERT_HAS_EXPIRED when it verifies the client certificate.
-  const refusal: unknown = socket.authorizationError
-  if (typeof refusal === 'string') return `client certificate: ${refusal}`
+  const verifyError: unknown = socket.authorizationError
+  if (typeof verifyError === 'string') return `client certificate: ${verifyError}`
   if (errorCode(error) === 'ECONNRESET') return CLOSED
   const reason = /SSL routines:[^:]*:([^:]+)/.exec(error.message)?.[1]
   if (reason === undefined) return toError(error).message
-  return BY_REASON.find(([words]) => words.test(reason))?.[1] ?? reason
+  return BY_REASON.find(([pattern]) => pattern.test(reason))?.[1] ?? reason
 }

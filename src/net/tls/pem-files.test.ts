@@ -3,8 +3,8 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect, test } from 'vitest'
 import { TestAuthority } from '../../../test/support/certificates.ts'
-import { pemBlocks } from '../../std/key-text.ts'
-import { readAuthorities, readCertificate } from './pem-files.ts'
+import { parsePemBlocks } from '../../std/key-text.ts'
+import { readCaBundle, readCertificate } from './pem-files.ts'
 import { ServerTls } from './server-tls.ts'
 import { TlsError } from './tls-error.ts'
 
@@ -78,12 +78,12 @@ test.each<readonly [string, (pem: string) => string | Buffer]>([
   const files = { cert: written('a.pem', saved(chain)), key: written('a.key', saved(key)) }
   const clean = readCertificate({ ...own, cert: written('clean.pem', chain) })
   expect(readCertificate(files)).toEqual(clean)
-  expect(readAuthorities(files.cert, 'root cas')).toEqual(clean.cert)
+  expect(readCaBundle(files.cert, 'root cas')).toEqual(clean.cert)
 })
 
 test('readCertificate: one file may hold the key and the chain', () => {
   const both = written('both.pem', key + chain)
-  expect(pemBlocks(readCertificate({ cert: both, key: both }).cert.toString())).toHaveLength(2)
+  expect(parsePemBlocks(readCertificate({ cert: both, key: both }).cert.toString())).toHaveLength(2)
 })
 
 test.each([

@@ -1,7 +1,7 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { createSecureContext } from 'node:tls'
 import { decodeText, isDer, readBytes } from '../../config/schema/read-text.ts'
-import { type PemBlock, pemBlocks } from '../../std/key-text.ts'
+import { type PemBlock, parsePemBlocks } from '../../std/key-text.ts'
 import { TlsError } from './tls-error.ts'
 
 /** Paths to the PEM files with a certificate (followed by its chain) and its private key. */
@@ -40,15 +40,16 @@ export function readCertificate(paths: CertificateFiles): LoadedCertificate {
   const { pem: cert, certificates } = readCertificates(certFile)
   const { pem: key, privateKey } = readKey(keyFile)
   const [leaf] = certificates
-  const place = certificates.findIndex((certificate) => certificate.checkPrivateKey(privateKey))
-  if (leaf === undefined || place === -1) throw refusal(keyFile, `is not the key of ${paths.cert}`)
-  if (place > 0) {
-    const remedy = `put certificate ${place + 1}, which belongs to the key, first`
-    throw refusal(certFile, `has its chain in the wrong order; ${remedy}`)
+  const keyIndex = certificates.findIndex((certificate) => certificate.checkPrivateKey(privateKey))
+  if (leaf === undefined || keyIndex === -1)
+    throw pemFileError(keyFile, `is not the key of ${paths.cert}`)
+  if (keyIndex > 0) {
+    const hint = `put certificate ${keyIndex + 1}, which belongs to the key, first`
+    throw pemFileError(certFile, `has its chain in the wrong order; ${hint}`)
   }
-  attempt(certFile, 'cannot be used for TLS', () => createSecureContext({ cert, key }))
+  wrapErrors(certFile, 'cannot be used for TLS', () => createSecureContext({ cert, key }))
   const [startsMs, expiresMs] = [Date.parse(leaf.validFrom), Date.parse(leaf.validTo)]
-  return { cert, key, startsMs, expiresMs, names: namesOf(leaf) }
+  return { cert, key, startsMs, expiresMs, names: parseDnsNames(leaf) }
 }
 
 /** Loads a certificate that is selected by SNI. Throws a TlsError if it has no DNS names. */
@@ -59,13 +60,13 @@ export function readNamedCertificate(paths: CertificateFiles): LoadedCertificate
 }
 
 /** Extracts the DNS names from a SAN string such as `DNS:example.com, IP Address:10.0.0.1`. */
-function namesOf({ subjectAltName = '' }: X509Certificate): ReadonlySet<string> {
+function parseDnsNames({ subjectAltName = '' }: X509Certificate): ReadonlySet<string> {
   const names = subjectAltName.toLowerCase().matchAll(/(?:^|, )dns:([^\s,"]+)/g)
   return new Set(Array.from(names, ([, name]) => name as string))
 }
 
 /** Reads a PEM bundle of one or more CAs. `name` is the setting, such as `client cas`. */
-export function readAuthorities(path: string, name: string): Buffer {
+export function readCaBundle(path: string, name: string): Buffer {
   return readCertificates({ code: 'authorities', name, path }).pem
 }
 
@@ -75,13 +76,13 @@ function readCertificates(file: PemFile): { pem: Buffer; certificates: X509Certi
     ({ label }) => !/KEY|PARAMETERS|CRL|REQUEST|PKCS/.test(label),
   )
   const verb = file.code === 'authorities' ? 'holds' : 'is'
-  if (blocks.length === 0) throw refusal(file, `${verb} no PEM certificate`)
+  if (blocks.length === 0) throw pemFileError(file, `${verb} no PEM certificate`)
   const certificates = blocks.map(({ pem = '' }, index) => {
     try {
       return new X509Certificate(pem)
     } catch {
       const which = `number ${index + 1} is cut off or damaged`
-      throw refusal(file, `holds a broken certificate: ${which}; copy the file again`)
+      throw pemFileError(file, `holds a broken certificate: ${which}; copy the file again`)
     }
   })
   return { pem: Buffer.from(blocks.map(({ pem }) => pem).join('')), certificates }
@@ -89,28 +90,28 @@ function readCertificates(file: PemFile): { pem: Buffer; certificates: X509Certi
 
 function readKey(file: PemFile): { pem: Buffer; privateKey: KeyObject } {
   const block = readBlocks(file).find(({ label }) => label.endsWith('PRIVATE KEY'))
-  if (block === undefined) throw refusal(file, 'is no PEM private key')
+  if (block === undefined) throw pemFileError(file, 'is no PEM private key')
   if (block.isEncrypted) {
-    throw refusal(file, `has a passphrase; remove it with openssl pkey -in ${file.path}`)
+    throw pemFileError(file, `has a passphrase; remove it with openssl pkey -in ${file.path}`)
   }
   const pem = Buffer.from(block.pem ?? '')
   const failure = 'contains a key that is truncated, corrupt or not usable for TLS'
-  return { pem, privateKey: attempt(file, failure, () => createPrivateKey(pem)) }
+  return { pem, privateKey: wrapErrors(file, failure, () => createPrivateKey(pem)) }
 }
 
 function readBlocks(file: PemFile): PemBlock[] {
   const content = readBytes(file.path, FILE_MIB_MAX)
   if ('refused' in content) {
-    throw refusal(file, READ_FAILURES[content.code ?? ''] ?? content.refused)
+    throw pemFileError(file, READ_FAILURES[content.code ?? ''] ?? content.refused)
   }
   if (isDer(content.bytes)) {
     const command = `openssl ${file.code === 'key' ? 'pkey' : 'x509'} -inform der`
-    const remedy = `convert it with ${command}, or a .pfx file with openssl pkcs12 -nodes`
-    throw refusal(file, `is binary (DER), not PEM; ${remedy}`)
+    const hint = `convert it with ${command}, or a .pfx file with openssl pkcs12 -nodes`
+    throw pemFileError(file, `is binary (DER), not PEM; ${hint}`)
   }
   // Comments in CA bundles may use any encoding.
   const decoded = decodeText(content.bytes)
-  return pemBlocks('text' in decoded ? decoded.text : content.bytes.toString('latin1'))
+  return parsePemBlocks('text' in decoded ? decoded.text : content.bytes.toString('latin1'))
 }
 
 const READ_FAILURES: Readonly<Record<string, string>> = {
@@ -119,14 +120,18 @@ const READ_FAILURES: Readonly<Record<string, string>> = {
   EISDIR: 'is a directory',
 }
 
-function attempt<Value>(file: PemFile, failure: string, action: () => Value): Value {
+function wrapErrors<Value>(file: PemFile, failure: string, action: () => Value): Value {
   try {
     return action()
   } catch (cause) {
-    throw refusal(file, failure, { cause })
+    throw pemFileError(file, failure, { cause })
   }
 }
 
-function refusal({ code, name, path }: PemFile, failure: string, options?: ErrorOptions): TlsError {
+function pemFileError(
+  { code, name, path }: PemFile,
+  failure: string,
+  options?: ErrorOptions,
+): TlsError {
   return new TlsError(code, `${name} ${path} ${failure}`, options)
 }

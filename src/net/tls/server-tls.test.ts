@@ -17,7 +17,7 @@ async function listen(changed = {}, changedScope = {}) {
   const others = (name: string) => (certificate.names.has(name) ? certificate : undefined)
   const tls = new ServerTls({ ...files, ...changed }, others, { ...scope, ...changedScope })
   const server = createServer(tls.serverOptions, (socket) => socket.resume().end('hello'))
-  tls.keep(server)
+  tls.register(server)
   await once(server.listen(0, '127.0.0.1'), 'listening')
   onTestFinished(() => void server.close())
   return { tls, port: server.address().port }
@@ -50,9 +50,12 @@ describe.each(['TLSv1.2', 'TLSv1.3'])('%s', (maxVersion) => {
     ['secret', {}, { secret: 'other' }],
     ['private key', authority.issue(), {}],
     ['set of authorities', { clientCas: stranger.cert }, {}],
-  ])('session tickets: a ticket is rejected by a server with a different %s', async (_, changed, changedScope) => {
-    expect(await resumes(await listen(), await listen(changed, changedScope))).toBe(false)
-  })
+  ])(
+    'session tickets: a ticket is rejected by a server with a different %s',
+    async (_, changed, changedScope) => {
+      expect(await resumes(await listen(), await listen(changed, changedScope))).toBe(false)
+    },
+  )
 
   test('session tickets: a ticket does not admit a client that the port would reject', async () => {
     const [open, one, other] = [await listen({ clientCas: '' }), await listen(), await listen()]

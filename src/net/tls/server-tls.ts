@@ -8,11 +8,11 @@ import {
   type TLSSocket,
 } from 'node:tls'
 import { callbackify } from 'node:util'
-import { hostNameOf } from '../../std/host-name.ts'
+import { normalizeHost } from '../../std/host-name.ts'
 import {
   type CertificateFiles,
   type LoadedCertificate,
-  readAuthorities,
+  readCaBundle,
   readCertificate,
   readNamedCertificate,
 } from './pem-files.ts'
@@ -55,10 +55,10 @@ export class ServerTls {
   private readonly servers = new Set<Server>()
   /** The rotation period of the session ticket keys that are currently installed. */
   private ticketPeriod = 0
-  private current: Loaded
+  private current: LoadedFiles
   private contexts = new WeakMap<CertificatePair, SecureContext>()
   /** Sockets whose SNI name had no matching certificate. */
-  private readonly unserved = new WeakSet<TLSSocket>()
+  private readonly unmatchedSockets = new WeakSet<TLSSocket>()
 
   /**
    * `certificateFor` selects a certificate by SNI, with the one in `files` as the fallback. Without
@@ -77,30 +77,33 @@ export class ServerTls {
 
   /** Undefined without `cert`. */
   get certificate(): LoadedCertificate | undefined {
-    return this.current.own
+    return this.current.certificate
   }
 
   /**
    * Whether a handshake was bound to fail because SNI was missing or unmatched, with no fallback.
    */
   hadNoCertificate(socket: TLSSocket): boolean {
-    return this.current.own === undefined && (!socket.servername || this.unserved.has(socket))
+    return (
+      this.current.certificate === undefined &&
+      (!socket.servername || this.unmatchedSockets.has(socket))
+    )
   }
 
   /** The options for creating a TLS server, which must then be passed to `register`. */
   get serverOptions(): TlsOptions {
-    const { unserved } = this
-    const contextFor = async (name: string) => this.contextFor(hostNameOf(name))
-    const asksForCertificate = this.files.clientCas !== ''
+    const { unmatchedSockets } = this
+    const contextFor = async (name: string) => this.contextFor(normalizeHost(name))
+    const requiresClientCert = this.files.clientCas !== ''
     return {
-      ...contextOf(this.current.own, this.current.ca),
-      requestCert: asksForCertificate,
-      rejectUnauthorized: asksForCertificate,
+      ...toContextOptions(this.current.certificate, this.current.ca),
+      requestCert: requiresClientCert,
+      rejectUnauthorized: requiresClientCert,
       handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
       ALPNProtocols: ['http/1.1'],
       SNICallback: callbackify(async function (this: TLSSocket, name: string) {
         const context = await contextFor(name)
-        if (context === undefined) unserved.add(this)
+        if (context === undefined) unmatchedSockets.add(this)
         return context
       }),
     }
@@ -110,22 +113,22 @@ export class ServerTls {
    * Returns the context for an SNI name, or undefined for the default. All use the same client CAs.
    */
   private async contextFor(name: string): Promise<SecureContext | undefined> {
-    const found = await this.certificateFor(name)
-    if (found === undefined || found === this.current.own) return undefined
+    const pair = await this.certificateFor(name)
+    if (pair === undefined || pair === this.current.certificate) return undefined
     const context =
-      this.contexts.get(found) ?? createSecureContext(contextOf(found, this.current.ca))
-    this.contexts.set(found, context)
+      this.contexts.get(pair) ?? createSecureContext(toContextOptions(pair, this.current.ca))
+    this.contexts.set(pair, context)
     return context
   }
 
   /** Keeps a server's certificate and session ticket keys up to date. */
-  keep(server: Server): void {
+  register(server: Server): void {
     this.servers.add(server)
     server.once('close', () => this.servers.delete(server))
     this.setTicketKeys()
     // Check per connection instead of on a timer: the clock may jump, and all nodes must follow it.
     server.prependListener('connection', () => {
-      if (presentPeriod() !== this.ticketPeriod) this.setTicketKeys()
+      if (currentTicketPeriod() !== this.ticketPeriod) this.setTicketKeys()
     })
   }
 
@@ -137,44 +140,49 @@ export class ServerTls {
   renew(nowMs: number): boolean {
     const next = load(this.files)
     if (isSame(next, this.current)) return false
-    const expiresMs = next.own?.expiresMs ?? Number.POSITIVE_INFINITY
-    if (expiresMs <= nowMs && (this.current.own?.expiresMs ?? 0) > nowMs) {
+    const expiresMs = next.certificate?.expiresMs ?? Number.POSITIVE_INFINITY
+    if (expiresMs <= nowMs && (this.current.certificate?.expiresMs ?? 0) > nowMs) {
       const date = new Date(expiresMs).toISOString()
       throw new TlsError('certificate', `cert ${this.files.cert} expired on ${date}`)
     }
     this.current = next
     this.contexts = new WeakMap()
-    for (const server of this.servers) server.setSecureContext(contextOf(next.own, next.ca))
+    for (const server of this.servers)
+      server.setSecureContext(toContextOptions(next.certificate, next.ca))
     this.setTicketKeys()
     return true
   }
 
   private setTicketKeys(): void {
-    this.ticketPeriod = presentPeriod()
+    this.ticketPeriod = currentTicketPeriod()
     if (this.tickets === undefined) return
-    const { own, ca } = this.current
-    const keys = ticketKeys(this.tickets, { key: own?.key ?? '', ca }, this.ticketPeriod)
+    const { certificate, ca } = this.current
+    const keys = deriveTicketKeys(
+      this.tickets,
+      { key: certificate?.key ?? '', ca },
+      this.ticketPeriod,
+    )
     for (const server of this.servers) server.setTicketKeys(keys)
   }
 }
 
-function presentPeriod(): number {
+function currentTicketPeriod(): number {
   return Math.floor(Date.now() / TICKET_PERIOD_MS)
 }
 
-interface Loaded {
-  readonly own: LoadedCertificate | undefined
+interface LoadedFiles {
+  readonly certificate: LoadedCertificate | undefined
   readonly ca: Buffer | undefined
 }
 
-function load(files: ServerTlsFiles): Loaded {
+function load(files: ServerTlsFiles): LoadedFiles {
   const { clientCas } = files
-  const ca = clientCas === '' ? undefined : readAuthorities(clientCas, 'client cas')
+  const ca = clientCas === '' ? undefined : readCaBundle(clientCas, 'client cas')
   const read = files.isNamed === true ? readNamedCertificate : readCertificate
-  return { own: files.cert === '' ? undefined : read(files), ca }
+  return { certificate: files.cert === '' ? undefined : read(files), ca }
 }
 
-function contextOf(
+function toContextOptions(
   pair: CertificatePair | undefined,
   ca: Buffer | undefined,
 ): SecureContextOptions {
@@ -190,10 +198,14 @@ function contextOf(
   }
 }
 
-function isSame(left: Loaded, right: Loaded): boolean {
+function isSame(left: LoadedFiles, right: LoadedFiles): boolean {
   const isSameCa = left.ca === undefined || right.ca === undefined || left.ca.equals(right.ca)
-  if (left.own === undefined || right.own === undefined) return isSameCa
-  return isSameCa && left.own.cert.equals(right.own.cert) && left.own.key.equals(right.own.key)
+  if (left.certificate === undefined || right.certificate === undefined) return isSameCa
+  return (
+    isSameCa &&
+    left.certificate.cert.equals(right.certificate.cert) &&
+    left.certificate.key.equals(right.certificate.key)
+  )
 }
 
 /** The rotation interval of session ticket keys. A Node TLS server holds only one set at a time. */
@@ -225,12 +237,16 @@ interface PortFiles {
  * also depend on the private key, so the secret alone can neither forge a ticket nor decrypt a
  * recorded one.
  */
-function ticketKeys({ secret, port }: TicketScope, { key, ca }: PortFiles, period: number): Buffer {
-  const material = digestOf(secret) + digestOf(key)
-  const use = `tls tickets ${port} ${period} ${ca === undefined ? 'anyone' : digestOf(ca)}`
-  return Buffer.from(hkdfSync('sha256', material, 'piko cluster secret', use, KEYS_BYTES))
+function deriveTicketKeys(
+  { secret, port }: TicketScope,
+  { key, ca }: PortFiles,
+  period: number,
+): Buffer {
+  const material = sha256Hex(secret) + sha256Hex(key)
+  const info = `tls tickets ${port} ${period} ${ca === undefined ? 'anyone' : sha256Hex(ca)}`
+  return Buffer.from(hkdfSync('sha256', material, 'piko cluster secret', info, KEYS_BYTES))
 }
 
-function digestOf(content: string | Buffer): string {
+function sha256Hex(content: string | Buffer): string {
   return createHash('sha256').update(content).digest('hex')
 }

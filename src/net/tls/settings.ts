@@ -1,13 +1,13 @@
 import { path } from '../../config/schema/file-fields.ts'
-import { spokenName } from '../../config/schema/names.ts'
+import { toDisplayName } from '../../config/schema/names.ts'
 import { flag } from '../../config/schema/number-fields.ts'
-import type { Reload } from '../../config/schema/reload.ts'
+import type { ReloadMode } from '../../config/schema/reload.ts'
 import { type Diagnostic, items, section } from '../../config/schema/section.ts'
 import { choice, text } from '../../config/schema/text-fields.ts'
 import { describeError } from '../../std/errors.ts'
 import {
   type CertificateFiles,
-  readAuthorities,
+  readCaBundle,
   readCertificate,
   readNamedCertificate,
 } from './pem-files.ts'
@@ -18,32 +18,35 @@ const KEY_HELP = "PEM file with the certificate's private key, without a passphr
 /**
  * Settings for outbound TLS. `server` describes the peer in help texts, such as `an https service`.
  */
-export function clientTlsSection(whom: string) {
+export function clientTlsSection(server: string) {
   const fields = {
     cert: path({
       ifEmpty: 'harmless',
-      help: `PEM file with the client certificate and chain to present to ${whom}.`,
+      help: `PEM file with the client certificate and chain to present to ${server}.`,
     }),
     key: path({ ifEmpty: 'harmless', help: KEY_HELP }),
     rootCas: path({
       ifEmpty: 'harmless',
       help:
-        `PEM file with the CAs to trust for the certificate of ${whom}, instead of Node's ` +
-          "bundled CAs and the system's.",
+        `PEM file with the CAs to trust for the certificate of ${server}, instead of Node's ` +
+        "bundled CAs and the system's.",
     }),
     serverName: text({
       ifEmpty: 'harmless',
-      help: `Name to verify the certificate of ${whom} against, if it differs from the host in ` +
+      help:
+        `Name to verify the certificate of ${server} against, if it differs from the host in ` +
         'the address.',
     }),
     insecureSkipVerify: flag({
-      help: 'Accept any certificate. This allows a man-in-the-middle to read and modify all traffic.',
+      help:
+        'Accept any certificate. This allows a man-in-the-middle ' +
+        'to read and modify all traffic.',
     }),
   }
   return section(fields, {
-    help: `TLS settings for connections to ${whom}.`,
-    check: halfCertificate,
-    checkFiles: (tls) => [...unusablePair(tls), ...unusableAuthorities(tls.rootCas, 'root_cas')],
+    help: `TLS settings for connections to ${server}.`,
+    check: checkCertAndKeySet,
+    checkFiles: (tls) => [...checkCertificateFiles(tls), ...checkCaFile(tls.rootCas, 'root_cas')],
   })
 }
 
@@ -60,7 +63,7 @@ export function unusedClientTlsSection(reason: string) {
     serverName: text({ ifEmpty: 'harmless', help }),
     insecureSkipVerify: flag({ help }),
   }
-  return section(fields, { help, check: halfCertificate })
+  return section(fields, { help, check: checkCertAndKeySet })
 }
 
 const hostCertificate = section(
@@ -70,14 +73,14 @@ const hostCertificate = section(
   },
   {
     help: 'A certificate and its key.',
-    checkFiles: (pair) => unusablePair(pair, readNamedCertificate),
+    checkFiles: (pair) => checkCertificateFiles(pair, readNamedCertificate),
   },
 )
 
 /** TLS settings for a listening port. `client` is the section for outbound connections. */
 export function serverTlsSection(
   client: ReturnType<typeof clientTlsSection>,
-  { reload = false }: { readonly reload?: Reload } = {},
+  { reload = false }: { readonly reload?: ReloadMode } = {},
 ) {
   const fields = {
     cert: path({
@@ -89,24 +92,25 @@ export function serverTlsSection(
       ifEmpty: 'harmless',
       help:
         'Additional certificates, selected by SNI. An exact name takes precedence over a ' +
-          'wildcard. cert is used for all other names.',
+        'wildcard. cert is used for all other names.',
     }),
     acme: flag({
       ifEmpty: 'deliberate',
       help:
         'Obtain certificates from the CA configured in acme, for names not covered by cert ' +
-          'or certs. Enables TLS.',
+        'or certs. Enables TLS.',
     }),
     clientCas: path({
       ifEmpty: 'deliberate',
       help:
         'PEM file with the CAs for client certificates. If set, clients must present a ' +
-          'certificate signed by one of them (mTLS).',
+        'certificate signed by one of them (mTLS).',
     }),
     client,
     enabled: flag({
       deprecated: 'cert turns TLS on',
-      help: 'Accepted for compatibility with early versions. Setting it without a certificate is ' +
+      help:
+        'Accepted for compatibility with early versions. Setting it without a certificate is ' +
         'an error.',
     }),
   }
@@ -115,16 +119,17 @@ export function serverTlsSection(
     reload,
     help: 'TLS settings for the port. Files are reloaded when they change.',
     checkFiles: (tls) => [
-      ...unusablePair(tls),
-      ...unusableAuthorities(tls.clientCas, 'client_cas'),
+      ...checkCertificateFiles(tls),
+      ...checkCaFile(tls.clientCas, 'client_cas'),
     ],
     *check(tls) {
-      yield* halfCertificate(tls)
+      yield* checkCertAndKeySet(tls)
       if (tls.enabled && !hasTls(tls)) yield { at: 'enabled', text: 'missing cert' }
-      const twice = tls.certs.find(({ cert }, i) =>
+      const duplicate = tls.certs.find(({ cert }, i) =>
         tls.certs.some((c, j) => j < i && c.cert === cert),
       )
-      if (twice !== undefined) yield { at: 'certs', text: `certs lists ${twice.cert} twice` }
+      if (duplicate !== undefined)
+        yield { at: 'certs', text: `certs lists ${duplicate.cert} twice` }
       if (tls.cert !== '' || tls.key !== '' || tls.acme) return
       if (tls.clientCas !== '') yield { at: 'client_cas', text: 'missing cert' }
       if (tls.certs.length > 0) {
@@ -151,9 +156,9 @@ export function proxyTlsSection(client: ReturnType<typeof clientTlsSection>) {
   const passthrough = choice(['off', 'on', 'unauthenticated'], {
     help:
       'Pass TLS connections for `piko agent tls` endpoints through to the service, which ' +
-        'terminates TLS. Piko cannot read this traffic and does not check tokens. On a port ' +
-        'that requires tokens or client certificates, the value must be unauthenticated. The ' +
-        'port needs no certificate of its own for passthrough.',
+      'terminates TLS. Piko cannot read this traffic and does not check tokens. On a port ' +
+      'that requires tokens or client certificates, the value must be unauthenticated. The ' +
+      'port needs no certificate of its own for passthrough.',
   })
   return section(
     { ...fields, passthrough },
@@ -162,7 +167,7 @@ export function proxyTlsSection(client: ReturnType<typeof clientTlsSection>) {
       *check(tls) {
         yield* options.check?.(tls) ?? []
         if (tls.passthrough === 'on' && tls.clientCas !== '') {
-          yield { at: 'passthrough', text: unchecked('client certificates') }
+          yield { at: 'passthrough', text: passthroughAuthError('client certificates') }
         }
       },
     },
@@ -170,16 +175,19 @@ export function proxyTlsSection(client: ReturnType<typeof clientTlsSection>) {
 }
 
 /** The validation error for `passthrough: on` on a port that requires `credentials`. */
-export function unchecked(credentials: string): string {
+export function passthroughAuthError(credentials: string): string {
   return `passthrough does not check ${credentials}: use the value unauthenticated`
 }
 
-function* halfCertificate({ cert, key }: { cert: string; key: string }): Iterable<Diagnostic> {
+function* checkCertAndKeySet({ cert, key }: { cert: string; key: string }): Iterable<Diagnostic> {
   if (cert === '' && key !== '') yield { at: 'key', text: 'missing cert' }
   if (key === '' && cert !== '') yield { at: 'cert', text: 'missing key' }
 }
 
-function* unusablePair(pair: CertificateFiles, read = readCertificate): Iterable<Diagnostic> {
+function* checkCertificateFiles(
+  pair: CertificateFiles,
+  read = readCertificate,
+): Iterable<Diagnostic> {
   try {
     if (pair.cert !== '') read(pair)
   } catch (error) {
@@ -188,9 +196,9 @@ function* unusablePair(pair: CertificateFiles, read = readCertificate): Iterable
   }
 }
 
-export function* unusableAuthorities(file: string, at: string): Iterable<Diagnostic> {
+export function* checkCaFile(file: string, at: string): Iterable<Diagnostic> {
   try {
-    if (file !== '') readAuthorities(file, spokenName(at))
+    if (file !== '') readCaBundle(file, toDisplayName(at))
   } catch (error) {
     yield { at, text: describeError(error) }
   }

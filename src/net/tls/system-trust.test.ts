@@ -4,11 +4,11 @@ import { join } from 'node:path'
 import { rootCertificates } from 'node:tls'
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import { TestAuthority } from '../../../test/support/certificates.ts'
-import { defaultAuthorities, type TrustPlaces } from './system-trust.ts'
+import { loadDefaultCas, type TrustLocations } from './system-trust.ts'
 
 const first = new TestAuthority('First').pem.trim()
 const second = new TestAuthority('Second').pem.trim()
-const NOWHERE: TrustPlaces = { files: [], directories: [] }
+const NOWHERE: TrustLocations = { files: [], directories: [] }
 
 let folder: string
 
@@ -27,7 +27,7 @@ function file(name: string, text: string): string {
 /** Returns the trusted CAs other than Node's bundled ones. */
 function added(env: Record<string, string>, places = NOWHERE): string[] {
   const own = new Set(rootCertificates)
-  const all = defaultAuthorities(env, places)
+  const all = loadDefaultCas(env, places)
   expect(all.slice(0, own.size)).toEqual([...own])
   return all.slice(own.size)
 }

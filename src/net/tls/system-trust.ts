@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import tls from 'node:tls'
 
 /** The locations of system CA bundles, from Go's crypto/x509 (root_linux.go, root_bsd.go). */
-const PLACES: TrustPlaces = {
+const DEFAULT_LOCATIONS: TrustLocations = {
   files: [
     '/etc/ssl/certs/ca-certificates.crt',
     '/etc/pki/tls/certs/ca-bundle.crt',
@@ -19,7 +19,7 @@ const PLACES: TrustPlaces = {
   directories: ['/etc/ssl/certs', '/etc/pki/tls/certs', '/usr/local/share/certs'],
 }
 
-export interface TrustPlaces {
+export interface TrustLocations {
   /** Candidate bundle files. Only the first that exists is read. */
   readonly files: readonly string[]
   /** Certificate directories, all of which are read. */
@@ -40,26 +40,27 @@ const CERTIFICATES_MAX = 2_000
  * (colon-separated) override the default locations; NODE_EXTRA_CA_CERTS adds to them. Unreadable
  * files and invalid certificates are skipped.
  */
-export function defaultAuthorities(
+export function loadDefaultCas(
   env: Environment = process.env,
-  places: TrustPlaces = PLACES,
+  locations: TrustLocations = DEFAULT_LOCATIONS,
 ): readonly string[] {
-  const found = new Map<string, string>()
-  for (const pem of tls.rootCertificates) found.set(keyOf(pem), pem)
-  for (const pem of systemCertificates(env, places)) {
-    if (found.size >= CERTIFICATES_MAX) break
-    if (!found.has(keyOf(pem)) && isCertificate(pem)) found.set(keyOf(pem), pem)
+  const certificates = new Map<string, string>()
+  for (const pem of tls.rootCertificates) certificates.set(dedupeKey(pem), pem)
+  for (const pem of systemCertificates(env, locations)) {
+    if (certificates.size >= CERTIFICATES_MAX) break
+    if (!certificates.has(dedupeKey(pem)) && isCertificate(pem))
+      certificates.set(dedupeKey(pem), pem)
   }
-  return [...found.values()]
+  return [...certificates.values()]
 }
 
-function* systemCertificates(env: Environment, { files, directories }: TrustPlaces) {
+function* systemCertificates(env: Environment, { files, directories }: TrustLocations) {
   const { SSL_CERT_FILE: file = '', SSL_CERT_DIR: directory = '' } = env
-  yield* certificatesOf(readFirst(file === '' ? files : [file]))
+  yield* extractCertificates(readFirst(file === '' ? files : [file]))
   for (const path of directory === '' ? directories : directory.split(':')) {
-    for (const entry of entriesOf(path)) yield* certificatesOf(read(join(path, entry)))
+    for (const entry of listDirectory(path)) yield* extractCertificates(read(join(path, entry)))
   }
-  yield* certificatesOf(read(env['NODE_EXTRA_CA_CERTS'] ?? ''))
+  yield* extractCertificates(read(env['NODE_EXTRA_CA_CERTS'] ?? ''))
   // macOS and Windows have no such files; newer versions of Node read their trust stores.
   if (process.platform !== 'linux' && 'getCACertificates' in tls) {
     yield* (tls.getCACertificates as (kind: string) => string[])('system')
@@ -84,7 +85,7 @@ function read(path: string): string {
   }
 }
 
-function entriesOf(directory: string): readonly string[] {
+function listDirectory(directory: string): readonly string[] {
   try {
     return readdirSync(directory).slice(0, ENTRIES_MAX)
   } catch {
@@ -92,12 +93,12 @@ function entriesOf(directory: string): readonly string[] {
   }
 }
 
-function certificatesOf(text: string): readonly string[] {
+function extractCertificates(text: string): readonly string[] {
   return text.match(CERTIFICATE) ?? []
 }
 
 /** Returns a deduplication key, since a certificate may appear with different line endings. */
-function keyOf(pem: string): string {
+function dedupeKey(pem: string): string {
   return pem.replace(/\s/g, '')
 }
 
@@ -114,12 +115,12 @@ function isCertificate(pem: string): boolean {
  * first use and shared by all connections.
  */
 export class DefaultTrust {
-  private authorities: readonly string[] | undefined
+  private cas: readonly string[] | undefined
   private context: tls.SecureContext | undefined
 
   get list(): readonly string[] {
-    this.authorities ??= defaultAuthorities()
-    return this.authorities
+    this.cas ??= loadDefaultCas()
+    return this.cas
   }
 
   /** Returns the shared context for connections without a client certificate. */

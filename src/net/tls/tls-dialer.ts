@@ -1,7 +1,7 @@
 import { Socket } from 'node:net'
 import { connect as connectTls, type TLSSocket } from 'node:tls'
 import {
-  type Dialled,
+  type DialCallback,
   type ServiceDialer,
   type SocketAddress,
   SocketDialer,
@@ -24,13 +24,13 @@ export class TlsDialer {
   }
 
   /** Returns a function that cancels the dial, after which `done` is not called. */
-  dial(target: SocketAddress, options: SocketOptions, done: Dialled): () => void {
+  dial(target: SocketAddress, options: SocketOptions, done: DialCallback): () => void {
     let socket: TLSSocket | undefined
     const cancel = this.dialer.dial(target, options, (outcome) => {
       if (!(outcome instanceof Socket)) return done(outcome)
       const name = 'path' in target ? 'localhost' : target.host
       socket = connectTls({ ...this.tls.connectOptions(name), ...this.alpn, socket: outcome })
-      shakeHands(socket, done)
+      awaitHandshake(socket, done)
     })
     return () => {
       cancel()
@@ -45,7 +45,7 @@ export class TlsDialer {
   }
 }
 
-function shakeHands(socket: TLSSocket, done: Dialled): void {
+function awaitHandshake(socket: TLSSocket, done: DialCallback): void {
   const failed = (error: Error): void => {
     socket.removeListener('secureConnect', connected).on('error', () => {})
     done(error)

@@ -11,11 +11,11 @@ export class TlsError extends CodedError<TlsErrorCode> {
 /**
  * Runs `load`, and prefixes any TlsError's message with the settings section, such as `proxy: tls`.
  */
-export function inPlace<Value>(place: string, load: () => Value): Value {
+export function withSectionPrefix<Value>(section: string, load: () => Value): Value {
   try {
     return load()
   } catch (error) {
     if (!(error instanceof TlsError)) throw error
-    throw new TlsError(error.code, `${place}: ${error.message}`, { cause: error.cause })
+    throw new TlsError(error.code, `${section}: ${error.message}`, { cause: error.cause })
   }
 }

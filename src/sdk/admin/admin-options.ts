@@ -1,7 +1,7 @@
 import type { ConnectOptions, TokenSource } from '../connect/connect-options.ts'
-import { readProxyUrl, readTls, timerMs } from '../connect/connect-target.ts'
+import { readProxyUrl, readTls, toTimerMs } from '../connect/connect-target.ts'
 import { PikoError } from '../connect/piko-error.ts'
-import { shownUrl } from '../connect/piko-url.ts'
+import { redactUrl } from '../connect/piko-url.ts'
 import type { AdminTarget } from './admin-port.ts'
 
 const DEFAULT_URL = 'http://localhost:8002'
@@ -23,23 +23,23 @@ export interface AdminOptions extends Pick<
 }
 
 /** Validates the options and applies defaults. Throws a PikoError if an option is invalid. */
-export function adminTarget(options: AdminOptions): AdminTarget {
+export function toAdminTarget(options: AdminOptions): AdminTarget {
   const { url = DEFAULT_URL, token, tls, proxyUrl, connectTimeoutMs, signal } = options
   return {
-    url: httpUrl(String(url)),
+    url: parseHttpUrl(String(url)),
     token,
     tls: tls && readTls('tls', tls),
     proxyUrl: readProxyUrl(proxyUrl),
-    timeoutMs: timerMs('connectTimeoutMs', connectTimeoutMs ?? TIMEOUT_MS),
+    timeoutMs: toTimerMs('connectTimeoutMs', connectTimeoutMs ?? TIMEOUT_MS),
     signal,
   }
 }
 
-function httpUrl(text: string): URL {
+function parseHttpUrl(text: string): URL {
   const url = URL.canParse(text) ? new URL(text) : undefined
   if (url?.protocol === 'http:' || url?.protocol === 'https:') return url
   throw new PikoError(
     'invalid-option',
-    `url: ${shownUrl(text)} is neither an http nor an https URL`,
+    `url: ${redactUrl(text)} is neither an http nor an https URL`,
   )
 }

@@ -1,14 +1,14 @@
 import type { IncomingMessage } from 'node:http'
-import { portOfError, portWithDefault } from '../../net/http/port-routes.ts'
+import { inferPortFromError, describePort } from '../../net/http/port-routes.ts'
 import { toError } from '../../std/errors.ts'
 import { networkError, type RouteTarget } from '../../net/outbound/route.ts'
-import { DialError, namesProxyPort, refusal } from '../../net/outbound/dial-error.ts'
+import { DialError, isProxyPortResponse, readDialError } from '../../net/outbound/dial-error.ts'
 import { readText, sendRequest } from '../../net/outbound/http-request.ts'
 import { onAbort } from '../connect/abort-hooks.ts'
-import { authorizationFields } from '../connect/authorization-fields.ts'
-import { connectError } from '../connect/connect-error.ts'
+import { buildAuthorizationHeaders } from '../connect/authorization-headers.ts'
+import { toConnectError } from '../connect/connect-error.ts'
 import type { TokenSource } from '../connect/connect-options.ts'
-import { abortedBy } from '../connect/connect-target.ts'
+import { createAbortError } from '../connect/connect-target.ts'
 import { PikoError } from '../connect/piko-error.ts'
 
 /**
@@ -69,7 +69,7 @@ export class AdminPort {
     const response = await this.send(request, signal)
     const text = await readText(response, RESPONSE_BYTES_MAX)
     const status = response.statusCode as number
-    return { status, text, isFromProxyPort: namesProxyPort(response) }
+    return { status, text, isFromProxyPort: isProxyPortResponse(response) }
   }
 
   /** Sends a request and returns the parsed JSON response. */
@@ -80,7 +80,7 @@ export class AdminPort {
       return JSON.parse(await readText(response, RESPONSE_BYTES_MAX)) as unknown
     } catch (cause) {
       throw this.signal?.aborted === true
-        ? abortedBy(this.signal)
+        ? createAbortError(this.signal)
         : new PikoError('connection-lost', 'the response is incomplete', { cause })
     }
   }
@@ -90,18 +90,21 @@ export class AdminPort {
     const { url, signal } = this.target
     const timeoutMs = this.target.timeoutMs + (request.waitMs ?? 0)
     const attempt = new AbortController()
-    const forget = onAbort(signal, () => attempt.abort())
-    const late = new DialError('network', `no response from ${url.origin} in ${timeoutMs} ms`)
-    const timer = setTimeout(() => attempt.abort(late), timeoutMs)
+    const removeAbortHook = onAbort(signal, () => attempt.abort())
+    const timeoutError = new DialError(
+      'network',
+      `no response from ${url.origin} in ${timeoutMs} ms`,
+    )
+    const timer = setTimeout(() => attempt.abort(timeoutError), timeoutMs)
     try {
       const response = await this.send(request, attempt.signal)
-      if (response.statusCode !== 200) throw await refusal(response)
-      response.once('close', forget)
+      if (response.statusCode !== 200) throw await readDialError(response)
+      response.once('close', removeAbortHook)
       return response
-    } catch (thrown) {
-      forget()
-      if (signal?.aborted === true) throw abortedBy(signal)
-      throw adminError(attempt.signal.aborted ? late : thrown, this.target)
+    } catch (caught) {
+      removeAbortHook()
+      if (signal?.aborted === true) throw createAbortError(signal)
+      throw toAdminError(attempt.signal.aborted ? timeoutError : caught, this.target)
     } finally {
       clearTimeout(timer)
     }
@@ -117,25 +120,25 @@ export class AdminPort {
     const body = request.body === undefined ? undefined : JSON.stringify(request.body)
     const headers = {
       ...request.headers,
-      ...(await authorizationFields(token, { timeoutMs: timeoutMs + waitMs, signal })),
+      ...(await buildAuthorizationHeaders(token, { timeoutMs: timeoutMs + waitMs, signal })),
       ...(body !== undefined && { 'content-type': 'application/json' }),
     }
     return sendRequest({ ...this.target, url, method, headers, body, signal })
   }
 }
 
-function adminError(thrown: unknown, { url, tls }: AdminTarget): PikoError {
-  if (thrown instanceof PikoError) return thrown
-  if (!(thrown instanceof DialError)) {
-    return connectError(networkError({ url, tls }, toError(thrown), url.origin))
+function toAdminError(caught: unknown, { url, tls }: AdminTarget): PikoError {
+  if (caught instanceof PikoError) return caught
+  if (!(caught instanceof DialError)) {
+    return toConnectError(networkError({ url, tls }, toError(caught), url.origin))
   }
-  const { message, status, error, cause } = thrown
-  const port = portOfError(thrown)
+  const { message, status, error, cause } = caught
+  const port = inferPortFromError(caught)
   if (port !== undefined && port !== 'admin') {
-    const advice = `set the URL to its ${portWithDefault('admin')}`
+    const advice = `set the URL to its ${describePort('admin')}`
     return new PikoError('rejected', `${url.host} is the ${port} port of a Piko node; ${advice}`)
   }
   // Only a node sends a JSON error body.
   const isFromNode = error !== undefined
-  return connectError(new DialError(thrown.code, message, { status, error, isFromNode, cause }))
+  return toConnectError(new DialError(caught.code, message, { status, error, isFromNode, cause }))
 }

@@ -13,13 +13,13 @@ const EVENT_CHARACTERS_MAX = 4 * 1024 * 1024
 
 /** An incremental parser for server-sent events (WHATWG HTML §9.2.6). */
 export class EventParser {
-  private rest = ''
+  private buffer = ''
 
   /** Returns the events that this chunk completes. Throws a RangeError if an event is too long. */
-  read(piece: string): readonly ServerSentEvent[] {
-    const blocks = (this.rest + piece).split(/\r?\n\r?\n/)
-    this.rest = blocks.pop() ?? ''
-    if (this.rest.length > EVENT_CHARACTERS_MAX) throw new RangeError('an event is too long')
+  read(chunk: string): readonly ServerSentEvent[] {
+    const blocks = (this.buffer + chunk).split(/\r?\n\r?\n/)
+    this.buffer = blocks.pop() ?? ''
+    if (this.buffer.length > EVENT_CHARACTERS_MAX) throw new RangeError('an event is too long')
     return blocks.flatMap((block) => {
       const event = parseBlock(block)
       return event.id === undefined && event.data === '' ? [] : [event]

@@ -2,9 +2,9 @@ import type { IncomingMessage } from 'node:http'
 import { setTimeout as wait } from 'node:timers/promises'
 import { Backoff, RECONNECT_BACKOFF } from '../../std/backoff.ts'
 import { BoundedSet } from '../../std/bounded-map.ts'
-import { abortedBy } from '../connect/connect-target.ts'
+import { createAbortError } from '../connect/connect-target.ts'
 import { PikoError } from '../connect/piko-error.ts'
-import { adminTarget, type AdminOptions } from './admin-options.ts'
+import { toAdminTarget, type AdminOptions } from './admin-options.ts'
 import { AdminPort } from './admin-port.ts'
 import type { PikoEvent } from './documents.ts'
 import { EventParser, type ServerSentEvent } from './event-parser.ts'
@@ -33,13 +33,13 @@ export interface EventOptions extends AdminOptions, EventFilter {
 }
 
 /** Idle timeout for the event stream. Nodes send data at least every 15 s. */
-const SILENCE_MS = 40_000
+const IDLE_TIMEOUT_MS = 40_000
 
 /**
  * How many event IDs to keep for deduplication, since another node may repeat recent events.
  * Matches the number that each node retains.
  */
-const KNOWN_MAX = 5_000
+const SEEN_IDS_MAX = 5_000
 
 /**
  * Yields cluster events as they happen: endpoints going online or offline, and changes to tunnels,
@@ -53,7 +53,7 @@ const KNOWN_MAX = 5_000
 export async function* events(
   options: EventOptions = {},
 ): AsyncGenerator<PikoEvent, void, undefined> {
-  yield* followEvents(new AdminPort(adminTarget(options)), options)
+  yield* followEvents(new AdminPort(toAdminTarget(options)), options)
 }
 
 interface FollowOptions extends Omit<EventOptions, keyof AdminOptions | 'types'> {
@@ -67,27 +67,27 @@ export async function* followEvents(
 ): AsyncGenerator<PikoEvent, void, undefined> {
   const query = { types: types?.join(',') || undefined, tenant: tenantId, subject, last }
   const backoff = new Backoff(RECONNECT_BACKOFF, Math.random)
-  const known = new BoundedSet<string>(KNOWN_MAX)
+  const seenIds = new BoundedSet<string>(SEEN_IDS_MAX)
   let lastId = after
   for (;;) {
     let reason = new PikoError('connection-lost')
     try {
       const headers = lastId === undefined ? {} : { 'last-event-id': lastId }
       const response = await port.open({ path: 'api/v1/events', query, headers })
-      for await (const { id, type, data } of sentEvents(response)) {
+      for await (const { id, type, data } of readEventStream(response)) {
         backoff.reset()
         lastId = id ?? lastId
         // `slow` means that the node is closing this connection because the reader fell behind.
         if (data === '' || type === 'slow') continue
         const event = JSON.parse(data) as PikoEvent
-        if (!known.add(event.id)) continue
+        if (!seenIds.add(event.id)) continue
         yield event
       }
     } catch (error) {
       if (error instanceof PikoError) reason = error
       else reason = new PikoError('connection-lost', undefined, { cause: error })
     }
-    if (port.signal?.aborted === true) throw abortedBy(port.signal)
+    if (port.signal?.aborted === true) throw createAbortError(port.signal)
     if (!reason.retryable) throw reason
     const retryMs = backoff.nextMs()
     onReconnecting?.(reason, retryMs)
@@ -96,21 +96,21 @@ export async function* followEvents(
 }
 
 /** Yields the events in one response. Throws if the response is idle for too long. */
-async function* sentEvents(
+async function* readEventStream(
   response: IncomingMessage,
 ): AsyncGenerator<ServerSentEvent, void, undefined> {
   const parser = new EventParser()
-  const pieces = response.setEncoding('utf8')[Symbol.asyncIterator]()
+  const chunks = response.setEncoding('utf8')[Symbol.asyncIterator]()
   try {
     for (;;) {
       // The timer runs only while waiting for the node, not while the application handles an event.
-      const silence = setTimeout(
+      const idleTimer = setTimeout(
         () => response.destroy(new PikoError('connection-lost', 'the node has gone silent')),
-        SILENCE_MS,
+        IDLE_TIMEOUT_MS,
       )
-      const piece = await pieces.next().finally(() => clearTimeout(silence))
-      if (piece.done === true) return
-      yield* parser.read(piece.value as string)
+      const chunk = await chunks.next().finally(() => clearTimeout(idleTimer))
+      if (chunk.done === true) return
+      yield* parser.read(chunk.value as string)
     }
   } finally {
     response.destroy()

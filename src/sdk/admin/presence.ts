@@ -1,5 +1,5 @@
 import { PikoError } from '../connect/piko-error.ts'
-import { adminTarget, type AdminOptions } from './admin-options.ts'
+import { toAdminTarget, type AdminOptions } from './admin-options.ts'
 import { AdminPort } from './admin-port.ts'
 import type { Endpoint, EndpointDetail } from './documents.ts'
 
@@ -28,7 +28,7 @@ export async function presence(
   const { tenantId, waitMs = 0 } = options
   const wait = waitMs > 0 && { wait: 'online', timeout: `${Math.ceil(waitMs)}ms` }
   try {
-    return (await new AdminPort(adminTarget(options)).read({
+    return (await new AdminPort(toAdminTarget(options)).read({
       path: `api/v1/endpoints/${encodeURIComponent(endpoint)}`,
       query: { tenant: tenantId, ...wait },
       waitMs,
@@ -56,7 +56,7 @@ export interface EndpointsOptions extends AdminOptions {
 }
 
 /** Number of endpoints to request per page. */
-const PAGE = 1_000
+const PAGE_SIZE = 1_000
 
 /**
  * Yields the cluster's endpoints, sorted by name.
@@ -69,10 +69,10 @@ export async function* endpoints(
   options: EndpointsOptions = {},
 ): AsyncGenerator<Endpoint, void, undefined> {
   const { state, search: q, tenantId: tenant, nodeId: node } = options
-  const port = new AdminPort(adminTarget(options))
+  const port = new AdminPort(toAdminTarget(options))
   let cursor: string | undefined
   do {
-    const query = { state, q, tenant, node, cursor, limit: PAGE }
+    const query = { state, q, tenant, node, cursor, limit: PAGE_SIZE }
     const page = (await port.read({ path: 'api/v1/endpoints', query })) as EndpointPage
     yield* page.endpoints
     cursor = page.next

@@ -6,15 +6,15 @@ const HOOKS = new WeakMap<AbortSignal, Set<() => void>>()
  * function that unregisters the callback. All callbacks for a signal share one event listener, so
  * using one signal for many listeners and dials does not trigger Node's leak warning.
  */
-export function onAbort(signal: AbortSignal | undefined, act: () => void): () => void {
+export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
   if (signal === undefined) return () => {}
   if (signal.aborted) {
-    act()
+    callback()
     return () => {}
   }
   const hooks = HOOKS.get(signal) ?? listenTo(signal)
-  hooks.add(act)
-  return () => void hooks.delete(act)
+  hooks.add(callback)
+  return () => void hooks.delete(callback)
 }
 
 function listenTo(signal: AbortSignal): Set<() => void> {
@@ -23,7 +23,7 @@ function listenTo(signal: AbortSignal): Set<() => void> {
   signal.addEventListener(
     'abort',
     () => {
-      for (const act of hooks) act()
+      for (const callback of hooks) callback()
       hooks.clear()
     },
     { once: true },

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { adviceOn } from './connect-advice.ts'
+import { getAdvice } from './connect-advice.ts'
 import { PikoError } from './piko-error.ts'
 
 function token(claims: object): string {
@@ -26,7 +26,7 @@ test.each([
   ['503: node is leaving', ORDERS, undefined],
 ])('getAdvice: %s', (message, credential, expected) => {
   const reason = new PikoError('unauthorized', message)
-  const advice = adviceOn(reason, {
+  const advice = getAdvice(reason, {
     token: credential,
     tenantId: 'umbrella',
     endpointId: 'shop',

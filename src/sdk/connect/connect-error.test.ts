@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { DialError } from '../../net/outbound/dial-error.ts'
-import { connectError } from './connect-error.ts'
+import { toConnectError } from './connect-error.ts'
 import { PikoError } from './piko-error.ts'
 
 const STATUSES = Array.from({ length: 500 }, (_, i) => 100 + i)
@@ -8,7 +8,7 @@ const STATUSES = Array.from({ length: 500 }, (_, i) => 100 + i)
 function finalStatuses(origin: { isFromNode: boolean; error?: string }): number[] {
   return STATUSES.filter((status) => {
     const error = new DialError('status', 'text', { status, ...origin })
-    return !connectError(error).retryable
+    return !toConnectError(error).retryable
   })
 }
 
@@ -28,7 +28,7 @@ test('toConnectError: every status from a proxy in front of Piko is retryable', 
 
 test("toConnectError: a rejection keeps the server's status and message", () => {
   const options = { status: 401, isFromNode: true }
-  const error = connectError(new DialError('status', '401: invalid token', options))
+  const error = toConnectError(new DialError('status', '401: invalid token', options))
   expect(error).toMatchObject({
     name: 'PikoError',
     code: 'unauthorized',
@@ -42,12 +42,12 @@ test.each([
   ['proxy', 'proxy-refused', true],
   ['aborted', 'aborted', false],
 ] as const)('toConnectError: maps %s to %s', (code, expected, retryable) => {
-  expect(connectError(new DialError(code, 'text'))).toMatchObject({ code: expected, retryable })
+  expect(toConnectError(new DialError(code, 'text'))).toMatchObject({ code: expected, retryable })
 })
 
 test('toConnectError: returns a PikoError unchanged, and wraps other errors as the cause', () => {
   const failed = new PikoError('token-failed')
-  expect(connectError(failed)).toBe(failed)
+  expect(toConnectError(failed)).toBe(failed)
   const cause = new Error('boom')
-  expect(connectError(cause)).toMatchObject({ code: 'unreachable', cause })
+  expect(toConnectError(cause)).toMatchObject({ code: 'unreachable', cause })
 })

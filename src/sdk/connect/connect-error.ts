@@ -8,25 +8,25 @@ import { explainWrongPort } from './wrong-port.ts'
  * Converts a failed connection attempt's error to a PikoError. `url` is the dialled URL, used to
  * detect a response from the wrong Piko port.
  */
-export function connectError(thrown: unknown, url?: URL): PikoError {
-  const error = toError(thrown)
+export function toConnectError(caught: unknown, url?: URL): PikoError {
+  const error = toError(caught)
   if (error instanceof PikoError) return error
   if (!(error instanceof DialError))
     return new PikoError('unreachable', undefined, { cause: error })
   const { status, message, cause } = error
-  const code = codeOf(error)
+  const code = classifyDialError(error)
   const wrongPort = url && explainWrongPort(error, url)
   if (wrongPort !== undefined) {
     // The URL may go through another Piko whose upstream is starting or that requires a token.
-    const final = KEPT_AT_WRONG_PORT.has(code) ? code : 'rejected'
-    return new PikoError(final, wrongPort, { status, cause })
+    const wrongPortCode = CODES_KEPT_ON_WRONG_PORT.has(code) ? code : 'rejected'
+    return new PikoError(wrongPortCode, wrongPort, { status, cause })
   }
-  const isForeign = code === 'not-piko'
-  const text = isForeign ? `${message}; ${PIKO_ERRORS[code].text}` : message
+  const isNotPiko = code === 'not-piko'
+  const text = isNotPiko ? `${message}; ${PIKO_ERRORS[code].text}` : message
   return new PikoError(code, text, { status, cause })
 }
 
-const KEPT_AT_WRONG_PORT: ReadonlySet<PikoErrorCode> = new Set([
+const CODES_KEPT_ON_WRONG_PORT: ReadonlySet<PikoErrorCode> = new Set([
   'no-upstream',
   'unavailable',
   'unauthorized',
@@ -37,12 +37,18 @@ export function isExpiredToken({ status, message }: PikoError): boolean {
   return status === 401 && message.endsWith(': expired token')
 }
 
-function codeOf({ code, status, isFromNode, isFromProxyPort, error }: DialError): PikoErrorCode {
+function classifyDialError({
+  code,
+  status,
+  isFromNode,
+  isFromProxyPort,
+  error,
+}: DialError): PikoErrorCode {
   if (code !== 'status') return CODES[code]
-  const final = FINAL_STATUSES.get(status)
+  const permanentCode = PERMANENT_STATUSES.get(status)
   const isFromPiko = isFromNode || isFromProxyPort || PIKO_MESSAGES.has(error ?? '')
-  if (final !== undefined && isFromPiko) return final
-  return TEMPORARY_STATUSES.get(status) ?? (isFromPiko ? 'unavailable' : 'not-piko')
+  if (permanentCode !== undefined && isFromPiko) return permanentCode
+  return RETRYABLE_STATUSES.get(status) ?? (isFromPiko ? 'unavailable' : 'not-piko')
 }
 
 const CODES = {
@@ -52,7 +58,7 @@ const CODES = {
 } as const
 
 /** Piko response statuses that are not retryable. */
-const FINAL_STATUSES: ReadonlyMap<number | undefined, PikoErrorCode> = new Map([
+const PERMANENT_STATUSES: ReadonlyMap<number | undefined, PikoErrorCode> = new Map([
   [400, 'rejected'],
   [401, 'unauthorized'],
   [403, 'rejected'],
@@ -78,7 +84,7 @@ const PIKO_MESSAGES: ReadonlySet<string> = new Set([
 ])
 
 /** Retryable statuses, whether they come from a node or from a proxy in front of it. */
-const TEMPORARY_STATUSES: ReadonlyMap<number | undefined, PikoErrorCode> = new Map([
+const RETRYABLE_STATUSES: ReadonlyMap<number | undefined, PikoErrorCode> = new Map([
   [502, 'no-upstream'],
   [408, 'unavailable'],
   [429, 'unavailable'],

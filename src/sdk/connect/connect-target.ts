@@ -18,7 +18,7 @@ export interface EndpointTarget extends ConnectTarget {
  * Validates the connection options and fills in defaults from the environment. Throws a PikoError
  * if an option is invalid.
  */
-export function connectTarget(
+export function toConnectTarget(
   endpointId: string,
   options: ConnectOptions,
   defaultUrl: string,
@@ -34,7 +34,7 @@ export function connectTarget(
     url: String(url ?? (process.env['PIKO_URL'] || defaultUrl)),
     token: token ?? process.env['PIKO_TOKEN'],
     tenantId,
-    connectTimeoutMs: timerMs('connectTimeoutMs', connectTimeoutMs),
+    connectTimeoutMs: toTimerMs('connectTimeoutMs', connectTimeoutMs),
     tls: clientTls && (() => clientTls),
     proxyUrl: readProxyUrl(proxyUrl),
   }
@@ -44,13 +44,13 @@ export function connectTarget(
  * Clamps a duration, including Infinity, to the longest timer. Throws a PikoError unless it is
  * positive.
  */
-export function timerMs(option: string, durationMs: number): number {
+export function toTimerMs(option: string, durationMs: number): number {
   if (durationMs > 0) return Math.min(durationMs, TIMER_MAX_MS)
   throw new PikoError('invalid-option', `${option}: must be above 0`)
 }
 
 /** Creates the error for a call aborted by the application's signal. */
-export function abortedBy(signal: AbortSignal | undefined): PikoError {
+export function createAbortError(signal: AbortSignal | undefined): PikoError {
   return new PikoError('aborted', undefined, { cause: signal?.reason })
 }
 

@@ -1,11 +1,11 @@
-import { TENANT_FIELD } from '../../protocol/header-fields.ts'
+import { TENANT_HEADER } from '../../protocol/piko-headers.ts'
 import type { ClientTls } from '../../net/tls/client-tls.ts'
 import type { WebSocketTransport } from '../../websocket/transport.ts'
 import { SocketDialer } from '../../net/socket/socket-dialer.ts'
 import { dialWebSocket } from '../../websocket/dial.ts'
 import type { DialOptions } from '../../websocket/dial.ts'
-import { authorizationFields } from './authorization-fields.ts'
-import { connectError } from './connect-error.ts'
+import { buildAuthorizationHeaders } from './authorization-headers.ts'
+import { toConnectError } from './connect-error.ts'
 import type { TokenSource } from './connect-options.ts'
 
 /**
@@ -26,24 +26,24 @@ export interface ConnectTarget {
 }
 
 /** One attempt's request headers, and the callbacks that receive the response headers. */
-export interface ConnectAttempt extends Pick<DialOptions, 'signal' | 'answered' | 'refused'> {
-  readonly fields: Readonly<Record<string, string>>
+export interface ConnectAttempt extends Pick<DialOptions, 'signal' | 'onUpgrade' | 'onRejected'> {
+  readonly headers: Readonly<Record<string, string>>
 }
 
 /** Makes one attempt to open a WebSocket to `url`. Rejects with a PikoError. */
 export async function connect(
   url: URL,
   target: ConnectTarget,
-  { fields, ...options }: ConnectAttempt,
+  { headers: extraHeaders, ...options }: ConnectAttempt,
 ): Promise<WebSocketTransport> {
   const { token, tenantId, tls, proxyUrl, connectTimeoutMs: timeoutMs } = target
   try {
-    const authorization = await authorizationFields(token, {
+    const authorization = await buildAuthorizationHeaders(token, {
       timeoutMs,
       signal: options.signal,
     })
-    const tenant = tenantId !== undefined && { [TENANT_FIELD]: tenantId }
-    const headers = { ...authorization, ...tenant, ...fields }
+    const tenant = tenantId !== undefined && { [TENANT_HEADER]: tenantId }
+    const headers = { ...authorization, ...tenant, ...extraHeaders }
     return await dialWebSocket({
       url,
       headers,
@@ -54,6 +54,6 @@ export async function connect(
       ...options,
     })
   } catch (error) {
-    throw connectError(error, url)
+    throw toConnectError(error, url)
   }
 }

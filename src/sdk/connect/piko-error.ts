@@ -1,6 +1,6 @@
 import { CodedError } from '../../std/errors.ts'
 
-interface ErrorRow {
+interface ErrorInfo {
   /** Whether the same call may succeed later without any change by the caller. */
   readonly retryable: boolean
   readonly text: string
@@ -46,7 +46,7 @@ export const PIKO_ERRORS = {
   'connection-lost': { retryable: true, text: 'the connection was lost' },
   /** The peer reset the connection. */
   reset: { retryable: true, text: 'the connection was reset' },
-} as const satisfies Record<string, ErrorRow>
+} as const satisfies Record<string, ErrorInfo>
 
 /** An error code from PIKO_ERRORS. */
 export type PikoErrorCode = keyof typeof PIKO_ERRORS

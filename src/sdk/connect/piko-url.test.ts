@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { dialUrl, listenerUrl, parseProxyUrl, shownUrl } from './piko-url.ts'
+import { dialUrl, listenerUrl, parseProxyUrl, redactUrl } from './piko-url.ts'
 
 test.each([
   ['http://localhost:8001', 'e', 'ws://localhost:8001/piko/v1/upstream/e'],
@@ -30,7 +30,7 @@ test.each([
   ['https://me:secret@piko', 'https://piko'],
   ['https://me:s@cret@piko/x', 'https://piko/x'],
 ])('redactUrl: turns %s into %s', (url, expected) => {
-  expect(shownUrl(url)).toBe(expected)
+  expect(redactUrl(url)).toBe(expected)
 })
 
 test('parseProxyUrl: accepts http and https URLs, and keeps invalid input out of its error', () => {

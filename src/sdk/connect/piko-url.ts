@@ -7,23 +7,23 @@ import { PikoError } from './piko-error.ts'
  * of `serverUrl`. Throws a PikoError if `serverUrl` is not an http(s) or ws(s) URL.
  */
 export function listenerUrl(serverUrl: string, endpointId: string): URL {
-  return routeUrl(serverUrl, `/piko/v1/upstream/${encodeURIComponent(endpointId)}`)
+  return buildRouteUrl(serverUrl, `/piko/v1/upstream/${encodeURIComponent(endpointId)}`)
 }
 
 /** Builds the proxy port URL for TCP connections to `endpointId`. Throws like `listenerUrl`. */
 export function dialUrl(serverUrl: string, endpointId: string): URL {
-  return routeUrl(serverUrl, `/_piko/v1/tcp/${encodeURIComponent(endpointId)}`)
+  return buildRouteUrl(serverUrl, `/_piko/v1/tcp/${encodeURIComponent(endpointId)}`)
 }
 
 /** Builds the URL at which an agent enrolls and obtains tokens. Throws like `listenerUrl`. */
 export function enrollmentUrl(serverUrl: string): URL {
-  return new URL(routeUrl(serverUrl, ENROLLMENT_PATH).href.replace(/^ws/, 'http'))
+  return new URL(buildRouteUrl(serverUrl, ENROLLMENT_PATH).href.replace(/^ws/, 'http'))
 }
 
 /** Strips the user name, password and query string from a URL, for logging. */
-export function shownUrl(url: string): string {
-  const shown = URL.canParse(url) ? url.replace(/[?#].*/s, '') : maskUrl(url)
-  return shown.replace(/(?<=\/\/)[^/]*@/, '')
+export function redactUrl(url: string): string {
+  const redacted = URL.canParse(url) ? url.replace(/[?#].*/s, '') : maskUrl(url)
+  return redacted.replace(/(?<=\/\/)[^/]*@/, '')
 }
 
 /**
@@ -35,12 +35,12 @@ export function parseProxyUrl(text: string): URL {
   throw new PikoError('invalid-option', 'proxyUrl: is neither an http nor an https URL')
 }
 
-function routeUrl(serverUrl: string, path: string): URL {
+function buildRouteUrl(serverUrl: string, path: string): URL {
   const url = URL.canParse(serverUrl) ? new URL(serverUrl) : undefined
   const scheme = url && WEBSOCKET_SCHEMES.get(url.protocol)
   if (url === undefined || scheme === undefined) {
-    const shown = shownUrl(serverUrl)
-    throw new PikoError('invalid-option', `url: ${shown} is neither an http nor an https URL`)
+    const redacted = redactUrl(serverUrl)
+    throw new PikoError('invalid-option', `url: ${redacted} is neither an http nor an https URL`)
   }
   url.protocol = scheme
   url.pathname = `${url.pathname.replace(/\/$/, '')}${path}`

@@ -1,4 +1,4 @@
-import { portOfError, portWithDefault, type PortName } from '../../net/http/port-routes.ts'
+import { inferPortFromError, describePort, type PortName } from '../../net/http/port-routes.ts'
 import type { DialError } from '../../net/outbound/dial-error.ts'
 
 /**
@@ -6,15 +6,16 @@ import type { DialError } from '../../net/outbound/dial-error.ts'
  * undefined if the port was not the problem.
  */
 export function explainWrongPort(
-  answer: Pick<DialError, 'error' | 'status' | 'isFromNode' | 'isFromProxyPort'>,
+  response: Pick<DialError, 'error' | 'status' | 'isFromNode' | 'isFromProxyPort'>,
   url: URL,
 ): string | undefined {
-  const wanted: PortName = url.pathname.includes('/piko/v1/') ? 'upstream' : 'proxy'
+  const expectedPort: PortName = url.pathname.includes('/piko/v1/') ? 'upstream' : 'proxy'
   // Only the upstream port sends a node ID. A 404 from it means that it does not have the route.
-  const met =
-    portOfError(answer) ?? (answer.isFromNode && answer.status === 404 ? 'upstream' : undefined)
-  if (met === undefined || met === wanted) return undefined
-  const advice = `change the URL (connect.url) to its ${portWithDefault(wanted)}`
-  const shared = met === 'proxy' ? ', or to the host of its upstream.public_url' : ''
-  return `${url.host} is the ${met} port of a Piko node; ${advice}${shared}`
+  const actualPort =
+    inferPortFromError(response) ??
+    (response.isFromNode && response.status === 404 ? 'upstream' : undefined)
+  if (actualPort === undefined || actualPort === expectedPort) return undefined
+  const advice = `change the URL (connect.url) to its ${describePort(expectedPort)}`
+  const sharedPortHint = actualPort === 'proxy' ? ', or to the host of its upstream.public_url' : ''
+  return `${url.host} is the ${actualPort} port of a Piko node; ${advice}${sharedPortHint}`
 }

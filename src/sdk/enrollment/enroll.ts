@@ -1,5 +1,5 @@
 import type { ConnectOptions, Enrollment } from '../connect/connect-options.ts'
-import { connectTarget } from '../connect/connect-target.ts'
+import { toConnectTarget } from '../connect/connect-target.ts'
 import { PikoError } from '../connect/piko-error.ts'
 import { EnrolledAgent } from './enrolled-agent.ts'
 
@@ -24,7 +24,8 @@ export function enroll(options: EnrollOptions): Enrollment {
   if (typeof stateDir !== 'string' || stateDir === '') {
     throw new PikoError('invalid-option', 'stateDir: must be the path of a directory')
   }
-  const target = connectTarget('enroll', options, 'http://localhost:8001')
-  const given = joinKey.trim()
-  return new EnrolledAgent({ ...target, stateDir, name, joinKey: () => given, signal }).enrollment
+  const target = toConnectTarget('enroll', options, 'http://localhost:8001')
+  const trimmedKey = joinKey.trim()
+  return new EnrolledAgent({ ...target, stateDir, name, joinKey: () => trimmedKey, signal })
+    .enrollment
 }

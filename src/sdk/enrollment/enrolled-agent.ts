@@ -1,17 +1,17 @@
 import { createPublicKey, type KeyObject, sign } from 'node:crypto'
 import {
   AGENT_NAME_RULE,
-  enrolledNameIn,
+  parseEnrolledAs,
   isAgentName,
-  signedText,
+  buildSignedMessage,
 } from '../../protocol/enrollment.ts'
-import { shaped } from '../../std/shape.ts'
+import { shapeValidator } from '../../std/shape.ts'
 import type { ConnectTarget } from '../connect/connect.ts'
 import type { Enrollment } from '../connect/connect-options.ts'
 import { PikoError } from '../connect/piko-error.ts'
 import { enrollmentUrl } from '../connect/piko-url.ts'
-import { identityKey, keepName, keepReceipt, keptName, keptReceipt } from './agent-folder.ts'
-import { askNode } from './ask-node.ts'
+import { loadOrCreateKey, saveName, saveReceipt, loadName, loadReceipt } from './state-dir.ts'
+import { sendEnrollmentRequest } from './enrollment-request.ts'
 import { defaultAgentName, machineId } from './machine.ts'
 
 export interface EnrolledAgentOptions extends Omit<ConnectTarget, 'token' | 'tenantId'> {
@@ -27,87 +27,90 @@ export interface EnrolledAgentOptions extends Omit<ConnectTarget, 'token' | 'ten
 }
 
 /** A token is cached for this fraction of its lifetime. Nodes request a new one after 40%. */
-const SHARED_PART = 1 / 3
+const CACHE_FRACTION = 1 / 3
 /** How long a failure is cached and shared between the process's listeners. */
-const PAUSE_MS = 1_000
+const FAILURE_CACHE_MS = 1_000
 
 /**
  * Filters out the garbage that `shred` leaves in a join key file, which may not fit in a request.
  */
 const JOIN_KEY = /^.{1,1024}$/
 
-const parseChallenge = shaped({ challenge: 'text' })
-const parseToken = shaped({ token: 'text', expires_in: 'integer', receipt: 'object?' })
+const parseChallenge = shapeValidator({ challenge: 'text' })
+const parseToken = shapeValidator({ token: 'text', expires_in: 'integer', receipt: 'object?' })
 
-interface HeldToken {
+interface CachedToken {
   readonly token: string
   /** Returns the fraction of the token's lifetime that has elapsed. */
-  readonly spent: () => number
+  readonly elapsedFraction: () => number
 }
 
 /** Holds an enrolled agent's key pair and the token that all of its listeners share. */
 export class EnrolledAgent {
   readonly enrollment: Enrollment = Object.assign(async () => this.token(), {
-    renewed: async () => this.renewed(),
-    refused: (reason: PikoError) => this.refused(reason),
+    renewed: async () => this.getFreshToken(),
+    refused: (reason: PikoError) => this.onRejected(reason),
   })
   private readonly options: EnrolledAgentOptions
   private readonly url: URL
   private name: string
   private readonly key: KeyObject
   private readonly machine: string
-  private held: HeldToken | undefined
-  private asking: Promise<string> | undefined
+  private cached: CachedToken | undefined
+  private pendingFetch: Promise<string> | undefined
 
   /** Loads or generates the key pair. Throws a PikoError. */
   constructor(options: EnrolledAgentOptions) {
     this.options = options
     this.url = enrollmentUrl(options.url)
-    this.name = options.name || (keptName(options.stateDir) ?? defaultAgentName())
+    this.name = options.name || (loadName(options.stateDir) ?? defaultAgentName())
     if (!isAgentName(this.name)) {
       const text = `name: is ${JSON.stringify(this.name)}, and must have ${AGENT_NAME_RULE}`
       throw new PikoError('invalid-option', text)
     }
-    this.key = identityKey(options.stateDir, this.joinKey !== undefined)
+    this.key = loadOrCreateKey(options.stateDir, this.joinKey !== undefined)
     this.machine = options.isProbe === true ? '' : machineId(options.stateDir)
   }
 
   /** The token most recently given to listeners, or '' if there is none. */
   get lastToken(): string {
-    return this.held?.token ?? ''
+    return this.cached?.token ?? ''
   }
 
   private get joinKey(): string | undefined {
     return JOIN_KEY.exec(this.options.joinKey())?.[0]
   }
 
-  private async renewed(): Promise<string> {
-    if (this.held !== undefined && this.held.spent() < SHARED_PART) return this.held.token
-    return (this.asking ??= this.ask())
+  private async getFreshToken(): Promise<string> {
+    if (this.cached !== undefined && this.cached.elapsedFraction() < CACHE_FRACTION)
+      return this.cached.token
+    return (this.pendingFetch ??= this.fetchToken())
   }
 
   private async token(): Promise<string> {
-    return this.renewed().catch((error: unknown) => {
-      const { held } = this
-      const isPassing = error instanceof PikoError && error.retryable
-      if (isPassing && held !== undefined && held.spent() < 1) return held.token
+    return this.getFreshToken().catch((error: unknown) => {
+      const { cached } = this
+      const isTransient = error instanceof PikoError && error.retryable
+      if (isTransient && cached !== undefined && cached.elapsedFraction() < 1) return cached.token
       throw error
     })
   }
 
-  private refused({ status, message }: PikoError): boolean {
+  private onRejected({ status, message }: PikoError): boolean {
     if (status !== 401 || message.endsWith(': endpoint not permitted')) return false
-    this.held = undefined
+    this.cached = undefined
     return true
   }
 
-  private async ask(): Promise<string> {
+  private async fetchToken(): Promise<string> {
     try {
-      this.held = await this.exchange().catch(async (error: unknown) => this.underOwnName(error))
-      this.asking = undefined
-      return this.held.token
+      this.cached = await this.runEnrollment().catch(async (error: unknown) =>
+        this.retryWithEnrolledName(error),
+      )
+      this.pendingFetch = undefined
+      return this.cached.token
     } catch (error) {
-      setTimeout(() => (this.asking = undefined), PAUSE_MS).unref()
+      setTimeout(() => (this.pendingFetch = undefined), FAILURE_CACHE_MS).unref()
       throw error
     }
   }
@@ -116,19 +119,19 @@ export class EnrolledAgent {
    * Retries under the enrolled name if the node knows the key pair by a different one. That happens
    * if the host was renamed before the name was stored. A name set explicitly is never overridden.
    */
-  private async underOwnName(error: unknown): Promise<HeldToken> {
+  private async retryWithEnrolledName(error: unknown): Promise<CachedToken> {
     if (!(error instanceof PikoError) || error.status !== 409) throw error
-    const name = enrolledNameIn(error.message)
+    const name = parseEnrolledAs(error.message)
     if (name === undefined) throw error
     if (this.options.name !== '') {
       const advice = `use that name or none, or use another directory for ${this.name}`
       throw new PikoError(error.code, `${error.message}; ${advice}`, { status: error.status })
     }
     this.name = name
-    return this.exchange()
+    return this.runEnrollment()
   }
 
-  private async exchange(): Promise<HeldToken> {
+  private async runEnrollment(): Promise<CachedToken> {
     const { url, name, key, machine } = this
     const {
       tls,
@@ -139,26 +142,26 @@ export class EnrolledAgent {
       isProbe = false,
     } = this.options
     const target = { url, tls: tls?.(), proxyUrl, timeoutMs, signal }
-    const { challenge } = await askNode({ ...target, parse: parseChallenge })
+    const { challenge } = await sendEnrollmentRequest({ ...target, parse: parseChallenge })
     const proof = { challenge, name, machine }
     const publicKey = createPublicKey(key).export({ type: 'spki', format: 'der' }).subarray(-32)
     const body = {
       ...proof,
       public_key: publicKey.toString('base64url'),
-      signature: sign(null, Buffer.from(signedText(proof)), key).toString('base64url'),
+      signature: sign(null, Buffer.from(buildSignedMessage(proof)), key).toString('base64url'),
       join_key: this.joinKey,
       platform: `${process.platform}-${process.arch}`,
-      receipt: isProbe ? undefined : keptReceipt(stateDir),
+      receipt: isProbe ? undefined : loadReceipt(stateDir),
     }
-    const [steadyMs, dateMs] = [performance.now(), Date.now()]
-    const issued = await askNode({ ...target, body, parse: parseToken })
+    const [monotonicMs, wallClockMs] = [performance.now(), Date.now()]
+    const issued = await sendEnrollmentRequest({ ...target, body, parse: parseToken })
     const { token, expires_in: lifetimeS, receipt } = issued
     if (!isProbe) {
-      keepName(stateDir, name)
-      if (receipt !== undefined) keepReceipt(stateDir, receipt)
+      saveName(stateDir, name)
+      if (receipt !== undefined) saveReceipt(stateDir, receipt)
     }
     // Use both clocks: the monotonic clock stops during sleep, and the wall clock can be set back.
-    const ageMs = () => Math.max(performance.now() - steadyMs, Date.now() - dateMs)
-    return { token, spent: () => ageMs() / (lifetimeS * 1_000) }
+    const ageMs = () => Math.max(performance.now() - monotonicMs, Date.now() - wallClockMs)
+    return { token, elapsedFraction: () => ageMs() / (lifetimeS * 1_000) }
   }
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { DIALS_MAX, DialQueue, PLACE_MS, type QueuedDial } from './dial-queue.ts'
+import { DIALS_MAX, DialQueue, SLOT_TIMEOUT_MS, type QueuedDial } from './dial-queue.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -64,7 +64,7 @@ test('DialQueue: a tunnel removed from the queue does not dial', async () => {
 test('DialQueue: a hung dial releases its slot exactly once', async () => {
   const full = new FullQueue()
   for (let i = 0; i <= DIALS_MAX; i++) full.add('late', true)
-  await vi.advanceTimersByTimeAsync(PLACE_MS - 1)
+  await vi.advanceTimersByTimeAsync(SLOT_TIMEOUT_MS - 1)
   expect(full.dialled).toHaveLength(0)
   await vi.advanceTimersByTimeAsync(1)
   await full.end(DIALS_MAX)
@@ -79,7 +79,7 @@ test('DialQueue: dials to one server do not delay dials to another', () => {
 
 test('DialQueue: a pause delays only additional tunnels', async () => {
   const full = new FullQueue()
-  full.queue.pauseFurther(ORIGIN, 1_000)
+  full.queue.pauseAdditional(ORIGIN, 1_000)
   await full.end(DIALS_MAX)
   full.add('further', false)
   full.add('first', true)
@@ -93,9 +93,9 @@ test('DialQueue: a pause delays only additional tunnels', async () => {
 test('DialQueue: a long queue signals overload', () => {
   const full = new FullQueue()
   for (let i = 1; i < DIALS_MAX; i++) full.add('waits', true)
-  expect(full.queue.strain.level(performance.now())).toBe(0)
+  expect(full.queue.overload.level(performance.now())).toBe(0)
   full.add('waits', false)
-  expect(full.queue.strain.level(performance.now())).toBe(1)
+  expect(full.queue.overload.level(performance.now())).toBe(1)
 })
 
 test('DialQueue: dials that reach no node keep their slots until another dial reaches one', async () => {
@@ -103,7 +103,7 @@ test('DialQueue: dials that reach no node keep their slots until another dial re
   for (let i = 0; i < DIALS_MAX * 3; i++) full.add('waits', true)
   await full.end(DIALS_MAX, false)
   expect(full.dialled).toHaveLength(0)
-  await vi.advanceTimersByTimeAsync(PLACE_MS)
+  await vi.advanceTimersByTimeAsync(SLOT_TIMEOUT_MS)
   await full.end(DIALS_MAX - 1, false)
   expect(full.dialled).toHaveLength(DIALS_MAX)
   await full.end(1)

@@ -1,10 +1,10 @@
-import { Strain } from '../../yamux/strain.ts'
+import { OverloadDetector } from '../../yamux/overload-detector.ts'
 
 /** Maximum concurrent dials per server. Any more would only queue at the server and time out. */
 export const DIALS_MAX = 64
 
 /** A dial that takes longer releases its slot, so that one hung node does not block all dials. */
-export const PLACE_MS = 2_000
+export const SLOT_TIMEOUT_MS = 2_000
 
 /** A tunnel that is queued for a dial slot. */
 export interface QueuedDial {
@@ -13,7 +13,7 @@ export interface QueuedDial {
 }
 
 /** The dial queue for one server. */
-interface Lane {
+interface ServerQueue {
   /** FIFO queues: `first` for listeners with no open tunnel, `additional` for the rest. */
   readonly first: Set<QueuedDial>
   readonly additional: Set<QueuedDial>
@@ -21,9 +21,9 @@ interface Lane {
   /**
    * Releases the slots of dials that reached no node, held until SLOT_TIMEOUT_MS or until one does.
    */
-  readonly failed: Set<() => void>
+  readonly failedSlots: Set<() => void>
   /** Set while additional tunnels are paused. */
-  pause: NodeJS.Timeout | undefined
+  pauseTimer: NodeJS.Timeout | undefined
 }
 
 /**
@@ -36,77 +36,79 @@ interface Lane {
  */
 export class DialQueue {
   /** Tells the tunnels' keep-alives that the process is overloaded, while many dials are queued. */
-  readonly strain = new Strain()
-  private readonly lanes = new Map<string, Lane>()
+  readonly overload = new OverloadDetector()
+  private readonly queues = new Map<string, ServerQueue>()
 
   /**
    * Queues a tunnel, which dials immediately if a slot is free. A queued tunnel may change queues.
    */
   add(origin: string, tunnel: QueuedDial, isFirst: boolean): void {
-    const lane = this.laneOf(origin)
-    lane[isFirst ? 'additional' : 'first'].delete(tunnel)
-    lane[isFirst ? 'first' : 'additional'].add(tunnel)
-    this.advance(origin, lane)
+    const queue = this.getQueue(origin)
+    queue[isFirst ? 'additional' : 'first'].delete(tunnel)
+    queue[isFirst ? 'first' : 'additional'].add(tunnel)
+    this.dispatch(origin, queue)
   }
 
   /** Removes a tunnel from the queue. */
   delete(origin: string, tunnel: QueuedDial): void {
-    const lane = this.lanes.get(origin)
-    lane?.first.delete(tunnel)
-    lane?.additional.delete(tunnel)
+    const queue = this.queues.get(origin)
+    queue?.first.delete(tunnel)
+    queue?.additional.delete(tunnel)
   }
 
   /** Pauses additional tunnels because a node is busy. Does not extend a pause in progress. */
-  pauseFurther(origin: string, pauseMs: number): void {
-    const lane = this.laneOf(origin)
-    lane.pause ??= setTimeout(() => {
-      lane.pause = undefined
-      this.advance(origin, lane)
+  pauseAdditional(origin: string, pauseMs: number): void {
+    const queue = this.getQueue(origin)
+    queue.pauseTimer ??= setTimeout(() => {
+      queue.pauseTimer = undefined
+      this.dispatch(origin, queue)
     }, pauseMs).unref()
   }
 
-  private laneOf(origin: string): Lane {
-    const known = this.lanes.get(origin)
-    if (known !== undefined) return known
-    const lane: Lane = {
+  private getQueue(origin: string): ServerQueue {
+    const existing = this.queues.get(origin)
+    if (existing !== undefined) return existing
+    const queue: ServerQueue = {
       first: new Set(),
       additional: new Set(),
       inFlight: 0,
-      failed: new Set(),
-      pause: undefined,
+      failedSlots: new Set(),
+      pauseTimer: undefined,
     }
-    this.lanes.set(origin, lane)
-    return lane
+    this.queues.set(origin, queue)
+    return queue
   }
 
-  private advance(origin: string, lane: Lane): void {
-    while (lane.inFlight < DIALS_MAX) {
-      const waiting = lane.first.size > 0 || lane.pause !== undefined ? lane.first : lane.additional
-      const [tunnel] = waiting
+  private dispatch(origin: string, queue: ServerQueue): void {
+    while (queue.inFlight < DIALS_MAX) {
+      const candidates =
+        queue.first.size > 0 || queue.pauseTimer !== undefined ? queue.first : queue.additional
+      const [tunnel] = candidates
       if (tunnel === undefined) break
-      waiting.delete(tunnel)
-      this.begin(origin, lane, tunnel)
+      candidates.delete(tunnel)
+      this.startDial(origin, queue, tunnel)
     }
-    if (lane.first.size + lane.additional.size >= DIALS_MAX) this.strain.note(performance.now())
-    if (lane.inFlight === 0 && lane.pause === undefined) this.lanes.delete(origin)
+    if (queue.first.size + queue.additional.size >= DIALS_MAX)
+      this.overload.markOverloaded(performance.now())
+    if (queue.inFlight === 0 && queue.pauseTimer === undefined) this.queues.delete(origin)
   }
 
-  private begin(origin: string, lane: Lane, tunnel: QueuedDial): void {
-    let hasPlace = true
-    const leave = (): void => {
-      if (!hasPlace) return
-      hasPlace = false
-      clearTimeout(late)
-      lane.failed.delete(leave)
-      lane.inFlight -= 1
-      this.advance(origin, lane)
+  private startDial(origin: string, queue: ServerQueue, tunnel: QueuedDial): void {
+    let hasSlot = true
+    const releaseSlot = (): void => {
+      if (!hasSlot) return
+      hasSlot = false
+      clearTimeout(slotTimer)
+      queue.failedSlots.delete(releaseSlot)
+      queue.inFlight -= 1
+      this.dispatch(origin, queue)
     }
-    const late = setTimeout(leave, PLACE_MS).unref()
-    lane.inFlight += 1
-    const ended = (hasReachedNode: boolean): void => {
-      if (hasPlace) lane.failed.add(leave)
-      if (hasReachedNode) for (const release of lane.failed) release()
+    const slotTimer = setTimeout(releaseSlot, SLOT_TIMEOUT_MS).unref()
+    queue.inFlight += 1
+    const onDialDone = (hasReachedNode: boolean): void => {
+      if (hasSlot) queue.failedSlots.add(releaseSlot)
+      if (hasReachedNode) for (const release of queue.failedSlots) release()
     }
-    void tunnel.dial().then(ended)
+    void tunnel.dial().then(onDialDone)
   }
 }

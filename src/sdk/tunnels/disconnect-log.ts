@@ -5,7 +5,7 @@ import type { ClientLogger } from '../connect/connect-options.ts'
 import type { PikoError } from '../connect/piko-error.ts'
 
 /** Minimum interval between warnings with the same disconnect reason. */
-const SAME_REASON_MS = 60_000
+const REPEAT_INTERVAL_MS = 60_000
 
 export interface Disconnect {
   readonly reason: PikoError
@@ -19,13 +19,13 @@ export interface Disconnect {
 /** Logs why a tunnel is down: a new reason as a warning, and repeats at debug level. */
 export class DisconnectLog {
   private readonly logger: ClientLogger | undefined
-  private readonly about: Readonly<Record<string, string>>
+  private readonly logFields: Readonly<Record<string, string>>
   /** Remembers the most recently logged reason. */
-  private readonly lastReason = new RepeatFilter(SAME_REASON_MS, 1)
+  private readonly lastReason = new RepeatFilter(REPEAT_INTERVAL_MS, 1)
 
-  constructor(logger: ClientLogger | undefined, about: Readonly<Record<string, string>>) {
+  constructor(logger: ClientLogger | undefined, logFields: Readonly<Record<string, string>>) {
     this.logger = logger
-    this.about = about
+    this.logFields = logFields
   }
 
   /** Called when the tunnel reconnects, so that the next reason is logged as new. */
@@ -34,24 +34,24 @@ export class DisconnectLog {
   }
 
   /** Logs that an unresponsive tunnel is keeping its streams open. */
-  silent(streams: number): void {
-    this.logger?.info('silent tunnel keeps its streams', { ...this.about, streams })
+  logUnresponsive(streams: number): void {
+    this.logger?.info('silent tunnel keeps its streams', { ...this.logFields, streams })
   }
 
-  resumed(): void {
-    this.logger?.info('silent tunnel responds again', this.about)
+  logResumed(): void {
+    this.logger?.info('silent tunnel responds again', this.logFields)
   }
 
   /** Logs that an unresponsive tunnel closed without recovering. */
-  gaveUp(error: Error): void {
-    this.logger?.warn('silent tunnel ended', { ...this.about, reason: describeError(error) })
+  logClosed(error: Error): void {
+    this.logger?.warn('silent tunnel ended', { ...this.logFields, reason: describeError(error) })
   }
 
   write({ reason, retryMs, isNormal, advice }: Disconnect): void {
     const text = describeError(reason)
     const level = !isNormal && this.lastReason.isNew(text, performance.now()) ? 'warn' : 'debug'
     this.logger?.[level]('disconnected', {
-      ...this.about,
+      ...this.logFields,
       reason: text,
       code: reason.code,
       'retry-in': formatDuration(retryMs),

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { hostname } from 'node:os'
 import { NO_AFFINITY, type AffinityMode } from '../../protocol/affinity-mode.ts'
 import { serializeAgent } from '../../protocol/agent-announcement.ts'
-import { DEFAULT_SHARE, type ListenerShare } from '../../protocol/listener-share.ts'
+import { DEFAULT_BALANCING, type ListenerBalancing } from '../../protocol/listener-balancing.ts'
 import type { AgentFeature } from '../../protocol/features.ts'
 import { VERSION } from '../../std/version.ts'
 
@@ -26,7 +26,7 @@ export interface AnnouncementOptions {
   /** Default: none. */
   readonly affinity?: AffinityMode | undefined
   /** Weight and priority. Default: DEFAULT_BALANCING. */
-  readonly share?: ListenerShare | undefined
+  readonly balancing?: ListenerBalancing | undefined
   /** The listener's timeout for its service's response. */
   readonly timeoutMs?: number | undefined
   /** The tunnels' outage timeout. With 0, nodes do not keep streams during an outage either. */
@@ -41,21 +41,21 @@ export function newListenerId(): string {
 }
 
 /** Builds the handshake headers that announce a listener to nodes. */
-export function listenerAnnouncement(
+export function buildAnnouncementHeaders(
   options: AnnouncementOptions = {},
 ): Readonly<Record<string, string>> {
   const { features = [], name = hostname(), labels = new Map(), affinity = NO_AFFINITY } = options
-  const { listenerId = newListenerId(), share = DEFAULT_SHARE } = options
-  const outages = options.outageTimeoutMs === 0 ? [] : (['outlasts-outages'] as const)
+  const { listenerId = newListenerId(), balancing = DEFAULT_BALANCING } = options
+  const outageFeatures = options.outageTimeoutMs === 0 ? [] : (['outlasts-outages'] as const)
   return serializeAgent({
     listenerId,
     name,
     version: VERSION,
     platform: `${process.platform}-${process.arch}`,
-    features: new Set([...TUNNEL_FEATURES, ...outages, ...features]),
+    features: new Set([...TUNNEL_FEATURES, ...outageFeatures, ...features]),
     labels,
     affinity,
     timeoutMs: options.timeoutMs,
-    ...share,
+    ...balancing,
   })
 }

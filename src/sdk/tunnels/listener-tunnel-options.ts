@@ -5,7 +5,7 @@ import type { Stream } from '../../yamux/session.ts'
 import type { ConnectTarget } from '../connect/connect.ts'
 import type { ClientLogger } from '../connect/connect-options.ts'
 import type { DialQueue } from './dial-queue.ts'
-import type { NodeFacts } from './node-facts.ts'
+import type { HandshakeInfo } from './handshake-info.ts'
 import type { NodeWait } from './node-wait.ts'
 import type { PikoError } from '../connect/piko-error.ts'
 
@@ -36,11 +36,11 @@ export interface ListenerTunnelOptions extends ConnectTarget {
   /** Whether the token comes from a file, which may be updated after startup. */
   readonly hasTokenFile?: boolean
   /** Returns log fields that tell the operator how to fix a rejection. */
-  readonly adviceOn?: (reason: PikoError) => Readonly<Record<string, string>>
+  readonly getAdvice?: (reason: PikoError) => Readonly<Record<string, string>>
   /** Custom domains for the endpoint, as returned by parseHostPattern. */
   readonly hosts?: readonly string[] | undefined
   /** A feature that the node must support. Otherwise the tunnel is closed and dialled again. */
-  readonly needs?: NodeFeature | undefined
+  readonly requiredFeature?: NodeFeature | undefined
   /** The handshake headers that announce the listener to nodes. */
   readonly announcement?: Readonly<Record<string, string>>
 }
@@ -60,9 +60,9 @@ export interface ListenerTunnelHandler {
   ): void
   connected(): void
   /** Called when a node reports the cluster size. */
-  clusterSized?(): void
+  clusterSizeReported?(): void
   /** Called when a node accepts the handshake, before `connected`. */
-  answered?(facts: NodeFacts): void
+  handshakeAccepted?(nodeInfo: HandshakeInfo): void
   /**
    * Called when the tunnel is lost or cannot be opened. The next attempt follows after `retryMs`.
    * With the code `draining`, the node has only stopped sending new requests, and open streams

@@ -1,28 +1,29 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import { NO_FEATURES, type Features, type NodeFeature } from '../../protocol/features.ts'
-import { OTHER_NODES_FIELD } from '../../protocol/header-fields.ts'
+import { OTHER_NODES_HEADER } from '../../protocol/piko-headers.ts'
 import { MuxConnection } from '../../mux/mux-connection.ts'
 import { describeError } from '../../std/errors.ts'
 import { RepeatFilter } from '../../std/repeat-filter.ts'
-import {
-  DEFAULT_SESSION_CONFIG,
-  OUTAGE_TIMEOUT_MS,
-  WATCHFUL_KEEP_ALIVE,
-} from '../../yamux/config.ts'
+import { DEFAULT_SESSION_CONFIG, OUTAGE_TIMEOUT_MS, FAST_KEEP_ALIVE } from '../../yamux/config.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { WebSocketTransport } from '../../websocket/transport.ts'
-import { isEnrollment } from '../connect/authorization-fields.ts'
+import { isEnrollment } from '../connect/authorization-headers.ts'
 import { connect } from '../connect/connect.ts'
-import { connectError, isExpiredToken } from '../connect/connect-error.ts'
-import { DialFields } from './dial-fields.ts'
+import { toConnectError, isExpiredToken } from '../connect/connect-error.ts'
+import { HandshakeHeaders } from './handshake-headers.ts'
 import { DialQueue, type QueuedDial } from './dial-queue.ts'
 import { DisconnectLog } from './disconnect-log.ts'
 import { PikoError } from '../connect/piko-error.ts'
-import { listenerUrl, shownUrl } from '../connect/piko-url.ts'
-import { NO_NODE, readNodeFacts, shownFacts, type NodeFacts } from './node-facts.ts'
+import { listenerUrl, redactUrl } from '../connect/piko-url.ts'
+import {
+  NO_HANDSHAKE_INFO,
+  parseHandshakeInfo,
+  toNodeLogFields,
+  type HandshakeInfo,
+} from './handshake-info.ts'
 import { NodeWait, type NodeWaiter } from './node-wait.ts'
-import { Redial } from './redial.ts'
-import { retire, RetiredSessions } from './retired-sessions.ts'
+import { RedialBackoff } from './redial-backoff.ts'
+import { retireSession, RetiredSessions } from './retired-sessions.ts'
 import { TokenRenewal } from './token-renewal.ts'
 import type { ListenerTunnelOptions, ListenerTunnelHandler } from './listener-tunnel-options.ts'
 
@@ -41,33 +42,33 @@ type TunnelState =
   /** The timer exists only to keep the process alive. */
   | { readonly kind: 'queued'; readonly timer: NodeJS.Timeout }
   | { readonly kind: 'connecting'; readonly abort: AbortController }
-  | Connected
+  | ConnectedState
   | { readonly kind: 'waiting'; readonly timer: NodeJS.Timeout; readonly hasFailed: boolean }
   | { readonly kind: 'closed' }
 
-interface Connected {
+interface ConnectedState {
   readonly kind: 'connected'
   readonly conn: MuxConnection
   readonly transport: WebSocketTransport
   readonly openedMs: number
-  readonly answer: DialAnswer
+  readonly result: DialResult
 }
 
 /** What one dial learned from the response. Keeps its defaults if there was no response. */
-interface DialAnswer {
+interface DialResult {
   /** Information about the node that accepted the handshake. */
-  facts: NodeFacts
+  nodeInfo: HandshakeInfo
   /** Whether the response came from a node rather than a proxy in front of it. */
   isFromNode: boolean
   /** Whether the listener must try a different node. */
-  isSentElsewhere: boolean
+  needsOtherNode: boolean
   /** The delay requested by Retry-After, or 0. */
   retryAfterMs: number
 }
 
 const SESSION_CONFIG = {
   ...DEFAULT_SESSION_CONFIG,
-  ...WATCHFUL_KEEP_ALIVE.listener,
+  ...FAST_KEEP_ALIVE.listener,
   role: 'client',
   acceptStreams: true,
   peerOpensForClients: true,
@@ -76,30 +77,30 @@ const SESSION_CONFIG = {
 const LIMIT_LOG_INTERVAL_MS = 10_000
 
 /** Interval of the no-op timer that keeps the process alive. Any large value works. */
-const ALIVE_MS = 3_600_000
+const PROCESS_REF_INTERVAL_MS = 3_600_000
 
 /** Maximum extra tunnels kept open to a sibling tunnel's node while searching for another node. */
-const HELD_MAX = 12
+const EXTRA_TUNNELS_MAX = 12
 
 /**
  * The backoff resets once a tunnel has been open this long. Nodes drain a tunnel before its token
  * expires, which may be after only a second.
  */
-const SETTLED_MS = { draining: 250, lost: 1_000 } as const
+const BACKOFF_RESET_MS = { draining: 250, lost: 1_000 } as const
 
 /** One of a listener's tunnels. Reconnects until it is closed or a node permanently rejects it. */
 export class ListenerTunnel implements NodeWaiter, QueuedDial {
   private readonly options: ListenerTunnelOptions
   private readonly handler: ListenerTunnelHandler
   private readonly url: URL
-  private readonly redial: Redial
+  private readonly redial: RedialBackoff
   private readonly nodeWait: NodeWait
   private readonly dials: DialQueue
   private readonly retired = new RetiredSessions()
   private state: TunnelState = { kind: 'closed' }
   private hasConnected = false
   private clusterNodes = 1
-  private readonly fields: DialFields
+  private readonly handshakeHeaders: HandshakeHeaders
   private readonly log: DisconnectLog
   private limitLog: RepeatFilter | undefined
   private keepsAlive = true
@@ -109,11 +110,11 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.options = options
     this.handler = handler
     this.url = listenerUrl(options.url, options.endpointId)
-    this.fields = new DialFields(options)
-    this.redial = new Redial(options.backoff)
+    this.handshakeHeaders = new HandshakeHeaders(options)
+    this.redial = new RedialBackoff(options.backoff)
     this.nodeWait = options.nodeWait ?? new NodeWait()
     this.dials = options.dials ?? new DialQueue()
-    this.log = new DisconnectLog(options.logger, this.about)
+    this.log = new DisconnectLog(options.logger, this.logFields)
   }
 
   get isConnected(): boolean {
@@ -127,7 +128,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
 
   /** The percent-encoded ID of the connected node. Undefined with the Go Piko. */
   get node(): string | undefined {
-    return this.state.kind === 'connected' ? this.state.answer.facts.node : undefined
+    return this.state.kind === 'connected' ? this.state.result.nodeInfo.node : undefined
   }
 
   /** The RTT to the node in milliseconds, or undefined until it has been measured. */
@@ -145,19 +146,19 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
    * only if the node announced its feature (ARCHITECTURE.md, Mixed versions).
    */
   get nodeFeatures(): Features<NodeFeature> {
-    return this.state.kind === 'connected' ? this.state.answer.facts.features : NO_FEATURES
+    return this.state.kind === 'connected' ? this.state.result.nodeInfo.features : NO_FEATURES
   }
 
   /**
    * Cuts the current backoff short and dials within `withinMs`, because its cause may be gone.
    * After a failed dial, this applies only if `evenAfterFailure` is set.
    */
-  hurry(withinMs: number, always: boolean): void {
+  dialEarly(withinMs: number, evenAfterFailure: boolean): void {
     const { state } = this
     if (state.kind === 'queued') return this.start()
-    if (state.kind !== 'waiting' || (state.hasFailed && !always)) return
+    if (state.kind !== 'waiting' || (state.hasFailed && !evenAfterFailure)) return
     clearTimeout(state.timer)
-    this.wait(Math.round(Math.random() * withinMs), state.hasFailed)
+    this.scheduleDial(Math.round(Math.random() * withinMs), state.hasFailed)
   }
 
   /** At least 1, because a tunnel waits for a new node only if its listener has another tunnel. */
@@ -165,14 +166,14 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     return Math.max(1, this.siblings.length)
   }
 
-  found(nodeCount: number, withinMs: number): void {
+  nodeJoined(nodeCount: number, withinMs: number): void {
     this.clusterNodes = nodeCount
-    this.handler.clusterSized?.()
-    this.hurry(withinMs, false)
+    this.handler.clusterSizeReported?.()
+    this.dialEarly(withinMs, false)
   }
 
-  reachable(withinMs: number): void {
-    this.hurry(withinMs, true)
+  nodesReachable(withinMs: number): void {
+    this.dialEarly(withinMs, true)
   }
 
   /** Lets old sessions finish their streams, while new requests use other tunnels. */
@@ -189,8 +190,9 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
 
   /** Connects, and reconnects until `drain`, `destroy` or a permanent rejection. */
   start(): void {
-    this.nodeWait.end(this)
-    if (this.state.kind !== 'queued') this.state = { kind: 'queued', timer: this.aliveTimer() }
+    this.nodeWait.remove(this)
+    if (this.state.kind !== 'queued')
+      this.state = { kind: 'queued', timer: this.createProcessRefTimer() }
     this.dials.add(this.url.origin, this, this.siblings.length === 0)
   }
 
@@ -198,9 +200,14 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     if (this.state.kind === 'queued') clearTimeout(this.state.timer)
     const abort = new AbortController()
     this.state = { kind: 'connecting', abort }
-    const answer = { facts: NO_NODE, isFromNode: false, isSentElsewhere: false, retryAfterMs: 0 }
-    await this.connect(abort.signal, answer)
-    return answer.isFromNode || abort.signal.aborted
+    const result = {
+      nodeInfo: NO_HANDSHAKE_INFO,
+      isFromNode: false,
+      needsOtherNode: false,
+      retryAfterMs: 0,
+    }
+    await this.connect(abort.signal, result)
+    return result.isFromNode || abort.signal.aborted
   }
 
   /**
@@ -224,32 +231,32 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     if (this.state.kind === 'queued') this.dials.delete(this.url.origin, this)
     if (this.state.kind === 'connecting') this.state.abort.abort()
     if ('timer' in this.state) clearTimeout(this.state.timer)
-    this.nodeWait.end(this)
+    this.nodeWait.remove(this)
     this.state = { kind: 'closed' }
   }
 
-  private async connect(signal: AbortSignal, answer: DialAnswer): Promise<void> {
-    const { needs } = this.options
+  private async connect(signal: AbortSignal, result: DialResult): Promise<void> {
+    const { requiredFeature } = this.options
     try {
       const transport = await connect(this.url, this.options, {
         signal,
-        fields: this.fields.next(this.mayHold ? this.retired.heldCount : undefined),
-        answered: (fields) => this.answered(readNodeFacts(fields), answer),
-        refused: (fields) => this.refused(fields, answer),
+        headers: this.handshakeHeaders.next(this.mayHold ? this.retired.heldCount : undefined),
+        onUpgrade: (headers) => this.onHandshakeAccepted(parseHandshakeInfo(headers), result),
+        onRejected: (headers) => this.onHandshakeRejected(headers, result),
       })
       if (signal.aborted) transport.destroy()
-      else if (needs === undefined || answer.facts.features.has(needs))
-        this.opened(transport, answer)
-      else this.leaveOldNode(transport, answer)
+      else if (requiredFeature === undefined || result.nodeInfo.features.has(requiredFeature))
+        this.onOpen(transport, result)
+      else this.rejectOutdatedNode(transport, result)
     } catch (error) {
-      if (!signal.aborted) this.failed(connectError(error), answer)
+      if (!signal.aborted) this.onDialFailure(toConnectError(error), result)
     }
   }
 
-  private leaveOldNode(transport: WebSocketTransport, answer: DialAnswer): void {
+  private rejectOutdatedNode(transport: WebSocketTransport, result: DialResult): void {
     transport.destroy()
-    const lack = `the node lacks the feature ${this.options.needs}: upgrade it`
-    this.retry(new PikoError('unavailable', lack), answer)
+    const message = `the node lacks the feature ${this.options.requiredFeature}: upgrade it`
+    this.retry(new PikoError('unavailable', message), result)
   }
 
   /**
@@ -257,52 +264,54 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
    * node.
    */
   private get mayHold(): boolean {
-    return this.redial.isStuck && this.retired.heldCount < HELD_MAX
+    return this.redial.isStuck && this.retired.heldCount < EXTRA_TUNNELS_MAX
   }
 
   private get siblings(): readonly string[] {
     return this.options.siblings?.() ?? []
   }
 
-  private answered(facts: NodeFacts, answer: DialAnswer): void {
-    answer.isFromNode = true
-    answer.facts = facts
-    this.clusterNodes = facts.clusterNodes
-    this.handler.answered?.(facts)
+  private onHandshakeAccepted(nodeInfo: HandshakeInfo, result: DialResult): void {
+    result.isFromNode = true
+    result.nodeInfo = nodeInfo
+    this.clusterNodes = nodeInfo.clusterNodes
+    this.handler.handshakeAccepted?.(nodeInfo)
   }
 
-  private refused(fields: IncomingHttpHeaders, answer: DialAnswer): void {
-    answer.isFromNode = readNodeFacts(fields).node !== undefined
-    answer.retryAfterMs = this.redial.askedMs(fields['retry-after'])
-    if (answer.retryAfterMs > 0) this.dials.pauseFurther(this.url.origin, answer.retryAfterMs)
-    this.sentElsewhere(fields[OTHER_NODES_FIELD], answer)
+  private onHandshakeRejected(headers: IncomingHttpHeaders, result: DialResult): void {
+    result.isFromNode = parseHandshakeInfo(headers).node !== undefined
+    result.retryAfterMs = this.redial.retryAfterDelayMs(headers['retry-after'])
+    if (result.retryAfterMs > 0) this.dials.pauseAdditional(this.url.origin, result.retryAfterMs)
+    this.onTurnedAway(headers[OTHER_NODES_HEADER], result)
   }
 
   /** Handles a rejection that reports how many other nodes could accept the tunnel. */
-  private sentElsewhere(otherNodes: unknown, answer: DialAnswer): void {
+  private onTurnedAway(otherNodes: unknown, result: DialResult): void {
     const count = Number(otherNodes)
     if (typeof otherNodes !== 'string' || !Number.isSafeInteger(count)) return
-    answer.isSentElsewhere = true
+    result.needsOtherNode = true
     this.clusterNodes = count + 1
-    this.nodeWait.found(this.clusterNodes)
-    this.handler.clusterSized?.()
+    this.nodeWait.reportClusterSize(this.clusterNodes)
+    this.handler.clusterSizeReported?.()
   }
 
-  private gaveUp({ code, message: reason }: YamuxError): void {
+  private onStreamReset({ code, message: reason }: YamuxError): void {
     if (code !== 'held-too-much') return
     this.limitLog ??= new RepeatFilter(LIMIT_LOG_INTERVAL_MS)
     if (!this.limitLog.isNew(code, performance.now())) return
-    this.options.logger?.warn('limit exceeded', { ...this.about, reason })
+    this.options.logger?.warn('limit exceeded', { ...this.logFields, reason })
   }
 
-  private opened(transport: WebSocketTransport, answer: DialAnswer): void {
+  private onOpen(transport: WebSocketTransport, result: DialResult): void {
     // Every build of this project sends its node ID and supports half-close.
-    const halfCloses = answer.facts.node !== undefined
-    const { features, renewInMs } = answer.facts
+    const halfCloses = result.nodeInfo.node !== undefined
+    const { features, renewInMs } = result.nodeInfo
     // One of our nodes that lacks the feature will already have closed an unresponsive tunnel.
-    const isKept = !halfCloses || features.has('outlasts-outages')
-    const ofNode = {
-      outageTimeoutMs: isKept ? (this.options.outageTimeoutMs ?? OUTAGE_TIMEOUT_MS.default) : 0,
+    const survivesOutages = !halfCloses || features.has('outlasts-outages')
+    const nodeConfig = {
+      outageTimeoutMs: survivesOutages
+        ? (this.options.outageTimeoutMs ?? OUTAGE_TIMEOUT_MS.default)
+        : 0,
       peerReadsReasons: features.has('failure-reasons'),
       peerReadsResetCodes: features.has('reset-codes'),
     }
@@ -314,27 +323,27 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
       transport,
       {
         accepted: (stream) => this.handler.accepted(stream, halfCloses, peerAddress, features),
-        peerGoAway: () => this.replace(conn, renewal?.obstacle),
-        gaveUp: (error) => this.gaveUp(error),
+        peerGoAway: () => this.onGoAway(conn, renewal?.lastError),
+        gaveUp: (error) => this.onStreamReset(error),
         silent: (cause) => {
           this.retired.addSilent(conn)
-          this.lost(conn, cause)
-          this.log.silent(conn.session.streamCount)
+          this.onLost(conn, cause)
+          this.log.logUnresponsive(conn.session.streamCount)
         },
         resumed: () => {
-          this.log.resumed()
-          retire(conn)
+          this.log.logResumed()
+          retireSession(conn)
         },
         closed: (error) => {
           renewal?.stop()
           this.retired.delete(conn)
-          if (conn.session.isSilent) this.log.gaveUp(error)
-          else this.lost(conn, error)
+          if (conn.session.isSilent) this.log.logClosed(error)
+          else this.onLost(conn, error)
         },
       },
       {
         runtime,
-        config: { ...SESSION_CONFIG, ...ofNode, windowBytesMax, strain: this.dials.strain },
+        config: { ...SESSION_CONFIG, ...nodeConfig, windowBytesMax, overload: this.dials.overload },
       },
     )
     if (Number.isFinite(renewInMs)) renewal = new TokenRenewal(conn, this.options)
@@ -342,21 +351,24 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.hasConnected = true
     // Report the cluster size here too: behind a least-connections balancer, no dial may be
     // rejected.
-    this.nodeWait.found(this.clusterNodes)
-    if (this.isDuplicate(answer.facts)) return this.searchOn(conn, answer)
+    this.nodeWait.reportClusterSize(this.clusterNodes)
+    if (this.isDuplicate(result.nodeInfo)) return this.continueSearch(conn, result)
     this.retireOldSessions()
-    this.redial.found()
-    this.fields.isMoving = false
-    this.state = { kind: 'connected', conn, transport, openedMs: performance.now(), answer }
+    this.redial.resetSearch()
+    this.handshakeHeaders.isMoving = false
+    this.state = { kind: 'connected', conn, transport, openedMs: performance.now(), result }
     this.log.reset()
     // Log one info line per listener. Additional tunnels are only of interest for debugging.
     const level = this.siblings.length === 0 ? 'info' : 'debug'
-    this.options.logger?.[level]('connected', { ...this.about, ...shownFacts(answer.facts) })
+    this.options.logger?.[level]('connected', {
+      ...this.logFields,
+      ...toNodeLogFields(result.nodeInfo),
+    })
     this.handler.connected()
   }
 
   /** Returns true if another of the listener's tunnels is connected to this node. */
-  private isDuplicate({ node }: NodeFacts): boolean {
+  private isDuplicate({ node }: HandshakeInfo): boolean {
     return node !== undefined && this.siblings.includes(node)
   }
 
@@ -365,26 +377,26 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
    * session stays open and serves requests, since the extra connection makes it likelier that the
    * balancer picks another. Otherwise the session finishes its streams and closes.
    */
-  private searchOn(conn: MuxConnection, answer: DialAnswer): void {
+  private continueSearch(conn: MuxConnection, result: DialResult): void {
     if (this.mayHold) this.retired.hold(conn)
     else {
       this.retired.add(conn)
-      retire(conn)
+      retireSession(conn)
     }
-    answer.isSentElsewhere = true
+    result.needsOtherNode = true
     this.retry(
       new PikoError('unavailable', 'another tunnel of the listener leads to this node'),
-      answer,
+      result,
     )
   }
 
-  private failed(reason: PikoError, answer: DialAnswer): void {
-    if (!this.isFinal(reason, answer)) return this.retry(reason, answer)
+  private onDialFailure(reason: PikoError, result: DialResult): void {
+    if (!this.isPermanent(reason, result)) return this.retry(reason, result)
     this.state = { kind: 'closed' }
     this.options.logger?.error('refused by the server; giving up', {
-      ...this.about,
+      ...this.logFields,
       reason: describeError(reason),
-      ...this.options.adviceOn?.(reason),
+      ...this.options.getAdvice?.(reason),
     })
     this.handler.refused(reason)
   }
@@ -395,12 +407,12 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
    * token is a configuration error, unless waiting can fix it: the node sent Retry-After, or the
    * token has expired and its file may be replaced.
    */
-  private isFinal(reason: PikoError, answer: DialAnswer): boolean {
+  private isPermanent(reason: PikoError, result: DialResult): boolean {
     const { token, hasTokenFile = false } = this.options
     if (isEnrollment(token) && token.refused(reason)) return false
     const { code, retryable } = reason
-    const isCurable = answer.retryAfterMs > 0 || (hasTokenFile && isExpiredToken(reason))
-    if (code === 'unauthorized' && isCurable) return false
+    const isTemporary = result.retryAfterMs > 0 || (hasTokenFile && isExpiredToken(reason))
+    if (code === 'unauthorized' && isTemporary) return false
     const mayRecover = typeof token === 'function' && this.hasConnected
     return !retryable && !(mayRecover && (code === 'unauthorized' || code === 'invalid-option'))
   }
@@ -410,71 +422,74 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
    * server sends it when it shuts down, or when the token is about to expire because `renewalError`
    * prevented its renewal.
    */
-  private replace(conn: MuxConnection, obstacle: string | undefined): void {
-    const answer = this.answerOf(conn)
-    if (answer === undefined) return
+  private onGoAway(conn: MuxConnection, renewalError: string | undefined): void {
+    const result = this.getDialResult(conn)
+    if (result === undefined) return
     this.retired.add(conn)
-    this.fields.moveFrom(answer.facts.node ?? '')
+    this.handshakeHeaders.moveFrom(result.nodeInfo.node ?? '')
     // New requests can switch to the other tunnels immediately.
     if (this.siblings.length > 0) conn.retire()
-    const text = obstacle && `the node is closing the tunnel because its token was not renewed: ${obstacle}`
-    this.retry(new PikoError('draining', text), answer)
+    const text =
+      renewalError &&
+      `the node is closing the tunnel because its token was not renewed: ${renewalError}`
+    this.retry(new PikoError('draining', text), result)
   }
 
-  private lost(conn: MuxConnection, { code, message, cause }: YamuxError): void {
+  private onLost(conn: MuxConnection, { code, message, cause }: YamuxError): void {
     // The node counts a dropped tunnel as lost, not as moved.
-    if (code !== 'peer-go-away') this.fields.isMoving = false
-    const answer = this.answerOf(conn)
-    if (answer !== undefined)
-      this.retry(new PikoError('connection-lost', message, { cause }), answer)
+    if (code !== 'peer-go-away') this.handshakeHeaders.isMoving = false
+    const result = this.getDialResult(conn)
+    if (result !== undefined)
+      this.retry(new PikoError('connection-lost', message, { cause }), result)
   }
 
-  private retry(reason: PikoError, answer: DialAnswer): void {
+  private retry(reason: PikoError, result: DialResult): void {
     const { state } = this
     // Avoid a tight dial loop against a server that accepts the tunnel and then drops it.
     const wasConnected = state.kind === 'connected'
     const isDraining = reason.code === 'draining'
-    const settledMs = SETTLED_MS[isDraining ? 'draining' : 'lost']
-    if (wasConnected && performance.now() - state.openedMs > settledMs) this.redial.settled()
+    const resetAfterMs = BACKOFF_RESET_MS[isDraining ? 'draining' : 'lost']
+    if (wasConnected && performance.now() - state.openedMs > resetAfterMs)
+      this.redial.resetFailures()
     // Set the state first, because `extraDelayMs` checks whether any tunnel is connected.
     this.state = { kind: 'closed' }
     const extraMs = wasConnected && !isDraining ? (this.options.extraDelayMs?.() ?? 0) : 0
-    const retryMs = Math.round(Math.max(this.retryDelayMs(answer), answer.retryAfterMs) + extraMs)
+    const retryMs = Math.round(Math.max(this.retryDelayMs(result), result.retryAfterMs) + extraMs)
     if (!this.redial.isStuck && this.retired.heldCount > 0) this.retireOldSessions()
-    this.wait(retryMs, !wasConnected && !answer.isSentElsewhere)
+    this.scheduleDial(retryMs, !wasConnected && !result.needsOtherNode)
     // Searching for another node, or meeting a busy one, is expected while another tunnel is open.
-    const isNormal = (answer.isSentElsewhere || answer.retryAfterMs > 0) && this.siblings.length > 0
-    this.log.write({ reason, retryMs, isNormal, advice: this.options.adviceOn?.(reason) })
+    const isNormal = (result.needsOtherNode || result.retryAfterMs > 0) && this.siblings.length > 0
+    this.log.write({ reason, retryMs, isNormal, advice: this.options.getAdvice?.(reason) })
     this.handler.disconnected(reason, retryMs)
   }
 
-  private wait(delayMs: number, hasFailed: boolean): void {
+  private scheduleDial(delayMs: number, hasFailed: boolean): void {
     const timer = setTimeout(() => this.start(), delayMs)
     if (!this.keepsAlive) timer.unref()
     this.state = { kind: 'waiting', timer, hasFailed }
   }
 
-  private aliveTimer(): NodeJS.Timeout {
-    const timer = setInterval(() => {}, ALIVE_MS)
+  private createProcessRefTimer(): NodeJS.Timeout {
+    const timer = setInterval(() => {}, PROCESS_REF_INTERVAL_MS)
     return this.keepsAlive ? timer : timer.unref()
   }
 
-  private retryDelayMs(answer: DialAnswer): number {
-    if (!answer.isSentElsewhere) {
-      this.nodeWait.beginAfterFailure(this)
-      return this.redial.failedMs()
+  private retryDelayMs(result: DialResult): number {
+    if (!result.needsOtherNode) {
+      this.nodeWait.waitAfterFailure(this)
+      return this.redial.nextFailureDelayMs()
     }
-    if (this.clusterNodes > this.siblingCount) return this.redial.elsewhereMs()
-    return this.nodeWait.begin(this)
+    if (this.clusterNodes > this.siblingCount) return this.redial.nextSearchDelayMs()
+    return this.nodeWait.waitForNewNode(this)
   }
 
-  private get about(): Record<string, string> {
-    return { 'endpoint-id': this.options.endpointId, url: shownUrl(this.options.url) }
+  private get logFields(): Record<string, string> {
+    return { 'endpoint-id': this.options.endpointId, url: redactUrl(this.options.url) }
   }
 
   /** Returns the dial result if `conn` is the tunnel's current session. */
-  private answerOf(conn: MuxConnection): DialAnswer | undefined {
+  private getDialResult(conn: MuxConnection): DialResult | undefined {
     const { state } = this
-    return state.kind === 'connected' && state.conn === conn ? state.answer : undefined
+    return state.kind === 'connected' && state.conn === conn ? state.result : undefined
   }
 }

@@ -5,20 +5,20 @@ export interface NodeWaiter {
   /** The number of nodes that the listener's other tunnels are connected to. */
   readonly siblingCount: number
   /** Called when the cluster has more nodes than `siblingCount`. Dial within `withinMs`. */
-  found(nodeCount: number, withinMs: number): void
+  nodeJoined(nodeCount: number, withinMs: number): void
   /** Called when nodes are reachable again. Dial within `withinMs`. */
-  reachable(withinMs: number): void
+  nodesReachable(withinMs: number): void
 }
 
 /**
  * A single waiting tunnel dials at this interval. Many together are limited to DIALS_PER_SECOND.
  */
-const ALONE_MS = 2_000
+const POLL_INTERVAL_MS = 2_000
 const DIALS_PER_SECOND = 5
 
 /** Woken tunnels spread their dials over WAKE_BASE_MS plus SPACING_MS per tunnel. */
 const SPACING_MS = 5
-const HURRY_MS = 200
+const WAKE_BASE_MS = 200
 
 /**
  * Coordinates a process's waiting tunnels, so that all of them benefit from what one dial
@@ -31,7 +31,7 @@ export class NodeWait {
   private readonly waiters = new Set<NodeWaiter>()
   private readonly failed = new Set<NodeWaiter>()
   /** Waiters that were woken early and have not failed since. */
-  private readonly hurried = new WeakSet<NodeWaiter>()
+  private readonly wokenEarly = new WeakSet<NodeWaiter>()
   private readonly random: Random
 
   constructor(random: Random = Math.random) {
@@ -39,9 +39,9 @@ export class NodeWait {
   }
 
   /** Adds a tunnel that has no free node to connect to. Returns the delay until its next dial. */
-  begin(waiter: NodeWaiter): number {
+  waitForNewNode(waiter: NodeWaiter): number {
     this.waiters.add(waiter)
-    const intervalMs = Math.max(ALONE_MS, (this.waiters.size * 1_000) / DIALS_PER_SECOND)
+    const intervalMs = Math.max(POLL_INTERVAL_MS, (this.waiters.size * 1_000) / DIALS_PER_SECOND)
     return Math.round(intervalMs * (0.5 + this.random()))
   }
 
@@ -49,31 +49,31 @@ export class NodeWait {
    * Adds a tunnel that reached no node and is running its own backoff. Skipped after an early dial,
    * since a tunnel that keeps failing while others succeed would otherwise dial in a loop.
    */
-  beginAfterFailure(waiter: NodeWaiter): void {
-    if (!this.hurried.delete(waiter)) this.failed.add(waiter)
+  waitAfterFailure(waiter: NodeWaiter): void {
+    if (!this.wokenEarly.delete(waiter)) this.failed.add(waiter)
   }
 
-  end(waiter: NodeWaiter): void {
+  remove(waiter: NodeWaiter): void {
     this.waiters.delete(waiter)
     this.failed.delete(waiter)
   }
 
   /** Called when a node reports the cluster size. Wakes the tunnels that can now connect. */
-  found(nodeCount: number): void {
+  reportClusterSize(nodeCount: number): void {
     const failed = [...this.failed]
     this.failed.clear()
     for (const waiter of failed) {
-      this.hurried.add(waiter)
-      waiter.reachable(withinMs(failed.length))
+      this.wokenEarly.add(waiter)
+      waiter.nodesReachable(withinMs(failed.length))
     }
     const waiters = [...this.waiters].filter(({ siblingCount }) => siblingCount < nodeCount)
     for (const waiter of waiters) {
       this.waiters.delete(waiter)
-      waiter.found(nodeCount, withinMs(waiters.length))
+      waiter.nodeJoined(nodeCount, withinMs(waiters.length))
     }
   }
 }
 
 function withinMs(waiterCount: number): number {
-  return HURRY_MS + waiterCount * SPACING_MS
+  return WAKE_BASE_MS + waiterCount * SPACING_MS
 }

@@ -3,14 +3,14 @@ import { YamuxError } from '../../yamux/errors.ts'
 import { GoAwayCode } from '../../yamux/frame.ts'
 
 /** How long to wait for the server to close an idle session after the listener's GoAway. */
-const LEAVE_MS = 500
+const SERVER_CLOSE_WAIT_MS = 500
 
 /** A tunnel's replaced sessions, which are finishing their open streams. */
 export class RetiredSessions {
   private readonly sessions = new Set<MuxConnection>()
   /** Sessions without a GoAway yet, which still serve requests and count at the load balancer. */
   private readonly held = new Set<MuxConnection>()
-  private emptied: (() => void) | undefined
+  private onEmpty: (() => void) | undefined
 
   get heldCount(): number {
     return this.held.size
@@ -40,7 +40,7 @@ export class RetiredSessions {
   delete(session: MuxConnection): void {
     this.sessions.delete(session)
     this.held.delete(session)
-    if (this.sessions.size === 0) this.emptied?.()
+    if (this.sessions.size === 0) this.onEmpty?.()
   }
 
   /** Sends GoAway on all sessions, so that new requests go elsewhere. */
@@ -52,11 +52,11 @@ export class RetiredSessions {
   /** Resolves once every session has finished its streams and closed, or become unresponsive. */
   async drain(): Promise<void> {
     if (this.sessions.size === 0) return
-    const emptied = new Promise<void>((resolve) => {
-      this.emptied = resolve
+    const allClosed = new Promise<void>((resolve) => {
+      this.onEmpty = resolve
     })
-    for (const session of this.sessions) leave(session)
-    await emptied
+    for (const session of this.sessions) shutDownSession(session)
+    await allClosed
   }
 
   /** Closes all sessions immediately. */
@@ -71,9 +71,9 @@ export class RetiredSessions {
  * Sends GoAway and closes the session once its streams are done. A stream that the server opened in
  * the meantime is refused, and the server retries its request on another upstream.
  */
-function leave(session: MuxConnection): void {
+function shutDownSession(session: MuxConnection): void {
   session.goAway()
-  retire(session)
+  retireSession(session)
   session.session.endAtSilence()
 }
 
@@ -82,13 +82,13 @@ function leave(session: MuxConnection): void {
  * GoAway, because the server cannot retry a large body. This project's servers close the session
  * themselves, but the Go Piko does not.
  */
-export function retire(session: MuxConnection): void {
+export function retireSession(session: MuxConnection): void {
   session.retire()
   session.whenIdle(() => {
-    const end = (): void => {
-      if (session.session.streamCount > 0) retire(session)
+    const closeIfIdle = (): void => {
+      if (session.session.streamCount > 0) retireSession(session)
       else session.close(GoAwayCode.normal, new YamuxError('closed'))
     }
-    setTimeout(end, LEAVE_MS).unref()
+    setTimeout(closeIfIdle, SERVER_CLOSE_WAIT_MS).unref()
   })
 }

@@ -6,7 +6,7 @@ import {
 import type { MuxConnection } from '../../mux/mux-connection.ts'
 import { ShortMessage } from '../../mux/short-message.ts'
 import { describeError } from '../../std/errors.ts'
-import { authorizationFields, isEnrollment } from '../connect/authorization-fields.ts'
+import { buildAuthorizationHeaders, isEnrollment } from '../connect/authorization-headers.ts'
 import type { ListenerTunnelOptions } from './listener-tunnel-options.ts'
 
 /** Longer waits are split up to ask the node again. Clocks drift by less than 1 s in an hour. */
@@ -15,13 +15,13 @@ const WAIT_MAX_MS = 3_600_000
 /** Retry delay after the token function fails, or when the tunnel cannot open a stream. */
 const RETRY_MS = 1_000
 /** While the token function keeps failing, the retry delay is this fraction of the elapsed time. */
-const RETRY_SHARE = 1 / 8
+const RETRY_FRACTION = 1 / 8
 const RETRY_MAX_MS = 30_000
 
 /** A node asks for another renewal this soon only if the token is about to expire. */
-const LAST_CALL_MS = 2 * RENEWAL_PAUSE_MS
+const NEAR_EXPIRY_MS = 2 * RENEWAL_PAUSE_MS
 
-const UNREAD = { data() {}, end() {}, drain() {}, reset() {} }
+const NOOP_HANDLER = { data() {}, end() {}, drain() {}, reset() {} }
 
 export type TokenRenewalOptions = Pick<
   ListenerTunnelOptions,
@@ -34,7 +34,7 @@ export type TokenRenewalOptions = Pick<
  */
 export class TokenRenewal {
   /** Why the token could not be renewed, or undefined if renewal is working. */
-  obstacle: string | undefined
+  lastError: string | undefined
   private readonly conn: MuxConnection
   private readonly options: TokenRenewalOptions
   private readonly stopped = new AbortController()
@@ -69,40 +69,40 @@ export class TokenRenewal {
     const { signal } = this.stopped
     const source = (isEnrollment(token) ? token.renewed : undefined) ?? token
     try {
-      const { authorization } = await authorizationFields(source, { timeoutMs, signal })
-      if (authorization === undefined) return this.failed('the token is empty')
-      if (authorization.length > RENEWAL_BYTES_MAX) return this.failed('the token is too long')
+      const { authorization } = await buildAuthorizationHeaders(source, { timeoutMs, signal })
+      if (authorization === undefined) return this.onFailure('the token is empty')
+      if (authorization.length > RENEWAL_BYTES_MAX) return this.onFailure('the token is too long')
       this.failingSinceMs = undefined
       this.send(authorization)
     } catch (error) {
-      if (!signal.aborted) this.failed(describeError(error))
+      if (!signal.aborted) this.onFailure(describeError(error))
     }
   }
 
-  private failed(reason: string): void {
+  private onFailure(reason: string): void {
     if (this.failingSinceMs === undefined) this.warn(reason)
-    this.obstacle = reason
+    this.lastError = reason
     this.failingSinceMs ??= performance.now()
-    const pauseMs = (performance.now() - this.failingSinceMs) * RETRY_SHARE
-    this.schedule(Math.min(Math.max(RETRY_MS, pauseMs), RETRY_MAX_MS))
+    const delayMs = (performance.now() - this.failingSinceMs) * RETRY_FRACTION
+    this.schedule(Math.min(Math.max(RETRY_MS, delayMs), RETRY_MAX_MS))
   }
 
   private send(authorization: string): void {
-    const stream = this.conn.open(UNREAD)
+    const stream = this.conn.open(NOOP_HANDLER)
     if (stream === undefined) return this.schedule(RETRY_MS)
-    stream.attach(new ShortMessage(stream, RENEWAL_BYTES_MAX, (text) => this.answered(text)))
+    stream.attach(new ShortMessage(stream, RENEWAL_BYTES_MAX, (text) => this.onAnswer(text)))
     if (authorization !== '') stream.write(Buffer.from(authorization, 'latin1'))
     stream.end()
   }
 
-  private answered(text: string | undefined): void {
+  private onAnswer(text: string | undefined): void {
     if (text === undefined) return this.schedule(RETRY_MS)
     const answer = parseRenewalAnswer(text)
     if ('error' in answer) {
-      this.obstacle = answer.error
+      this.lastError = answer.error
       return this.warn(answer.error)
     }
-    this.obstacle = answer.renewInMs < LAST_CALL_MS ? 'there is no newer one' : undefined
+    this.lastError = answer.renewInMs < NEAR_EXPIRY_MS ? 'there is no newer one' : undefined
     this.schedule(answer.renewInMs)
   }
 

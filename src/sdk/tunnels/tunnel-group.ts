@@ -1,6 +1,6 @@
-import { listenerAnnouncement } from './listener-announcement.ts'
-import type { NodeFacts } from './node-facts.ts'
-import { NodeSpread } from './node-spread.ts'
+import { buildAnnouncementHeaders } from './listener-announcement.ts'
+import type { HandshakeInfo } from './handshake-info.ts'
+import { NodeSpreadMonitor } from './node-spread-monitor.ts'
 import type { PikoError } from '../connect/piko-error.ts'
 import { ListenerTunnel } from './listener-tunnel.ts'
 import type { ListenerTunnelOptions, ListenerTunnelHandler } from './listener-tunnel-options.ts'
@@ -14,11 +14,11 @@ const NOTICES_MAX = 16
 const HOSTS_IGNORED = 'this node is too old for claimed hosts: they do not lead to the endpoint'
 
 /** Non-urgent dials are jittered over this time, since many listeners may dial at once. */
-const SPREAD_MS = 1_000
+const JITTER_MS = 1_000
 /**
  * A tunnel that was waiting on a sibling dials within this time after the sibling's state changes.
  */
-const HURRY_MS = 200
+const EARLY_DIAL_MS = 200
 
 export interface TunnelGroupOptions extends ListenerTunnelOptions {
   /**
@@ -38,7 +38,7 @@ export interface TunnelGroupHandler extends ListenerTunnelHandler {
   /** Called when a lost tunnel has reconnected. */
   reconnected?(): void
   /** Called when all tunnels are open: the configured number, or one per node if that is fewer. */
-  completed?(): void
+  allConnected?(): void
 }
 
 /**
@@ -59,26 +59,28 @@ export class TunnelGroup {
   private readonly handler: TunnelGroupHandler
   private readonly tunnels: ListenerTunnel[] = []
   private readonly openedBefore = new WeakSet<ListenerTunnel>()
-  private readonly spread: NodeSpread
+  private readonly spreadMonitor: NodeSpreadMonitor
   private readonly notices = new Set<string>()
   /** The URL that clients use to reach the endpoint, or undefined if no node has reported it. */
   publicUrl: string | undefined
   /** Whether other machines also serve the endpoint. Logged once. */
   private isShared = false
   private isUp = false
-  private isLeaving = false
+  private isClosing = false
   private keepsAlive = true
 
   /** Throws a PikoError if the URL is invalid. */
   constructor(options: TunnelGroupOptions, handler: TunnelGroupHandler) {
     // All tunnels and dials share one announcement, because nodes identify the listener by it.
     this.options = {
-      announcement: listenerAnnouncement(),
+      announcement: buildAnnouncementHeaders(),
       ...options,
     }
     this.handler = handler
-    this.spread = new NodeSpread(options.logger, { 'endpoint-id': options.endpointId })
-    this.add()
+    this.spreadMonitor = new NodeSpreadMonitor(options.logger, {
+      'endpoint-id': options.endpointId,
+    })
+    this.addTunnel()
   }
 
   /** True if at least one tunnel is open. */
@@ -100,12 +102,12 @@ export class TunnelGroup {
 
   /** The IDs of the nodes that the tunnels are connected to. */
   get nodes(): readonly string[] {
-    return this.tunnels.flatMap(({ node }) => (node === undefined ? [] : decoded(node)))
+    return this.tunnels.flatMap(({ node }) => (node === undefined ? [] : decodeNodeId(node)))
   }
 
   /** True if all tunnels go to one node even though the cluster has more. */
   get isOnOneNode(): boolean {
-    return this.spread.isOnOneNode
+    return this.spreadMonitor.isOnOneNode
   }
 
   /** Connects, and reconnects until `drain`, `destroy` or a permanent rejection. */
@@ -115,13 +117,13 @@ export class TunnelGroup {
 
   /** Stops accepting streams. Resolves once the open streams are done. */
   async drain(): Promise<void> {
-    this.leave()
+    this.markClosing()
     await Promise.all(this.tunnels.map(async (tunnel) => tunnel.drain()))
   }
 
   /** Closes all tunnels and their streams immediately. */
   destroy(): void {
-    this.leave()
+    this.markClosing()
     for (const tunnel of this.tunnels) tunnel.destroy()
   }
 
@@ -131,61 +133,61 @@ export class TunnelGroup {
     for (const tunnel of this.tunnels) tunnel.keepAlive(keepsAlive)
   }
 
-  private leave(): void {
-    this.isLeaving = true
-    this.spread.stop()
+  private markClosing(): void {
+    this.isClosing = true
+    this.spreadMonitor.stop()
   }
 
-  private add(): ListenerTunnel {
+  private addTunnel(): ListenerTunnel {
     const siblings = (): string[] => {
       return this.tunnels.flatMap((other) => (other === tunnel ? [] : (other.node ?? [])))
     }
     // Ask only while tunnels are missing. Existing tunnels search for nodes themselves.
-    const wantsNodes = (): number => (this.tunnels.length < this.wanted ? this.wanted : 0)
+    const wantsNodes = (): number => (this.tunnels.length < this.wantedCount ? this.wantedCount : 0)
     const extraDelayMs = (): number => this.extraDelayMs(tunnel)
     const tunnel: ListenerTunnel = new ListenerTunnel(
       { ...this.options, wantsNodes, siblings, extraDelayMs },
-      this.handlerOf(() => tunnel),
+      this.createHandler(() => tunnel),
     )
     tunnel.keepAlive(this.keepsAlive)
     this.tunnels.push(tunnel)
     return tunnel
   }
 
-  private handlerOf(tunnel: () => ListenerTunnel): ListenerTunnelHandler {
+  private createHandler(tunnel: () => ListenerTunnel): ListenerTunnelHandler {
     return {
-      accepted: (...accepted) => this.handler.accepted(...accepted),
-      connected: () => this.connected(tunnel()),
-      clusterSized: () => this.updateSpread(tunnel()),
-      answered: (facts) => this.answered(facts),
-      disconnected: (reason, retryMs) => this.disconnected(tunnel(), reason, retryMs),
-      refused: (reason) => this.refused(tunnel(), reason),
+      accepted: (...args) => this.handler.accepted(...args),
+      connected: () => this.onConnected(tunnel()),
+      clusterSizeReported: () => this.updateSpread(tunnel()),
+      handshakeAccepted: (nodeInfo) => this.onHandshakeAccepted(nodeInfo),
+      disconnected: (reason, retryMs) => this.onDisconnected(tunnel(), reason, retryMs),
+      refused: (reason) => this.onRejected(tunnel(), reason),
     }
   }
 
-  private get wanted(): number {
+  private get wantedCount(): number {
     return this.options.tunnels ?? DEFAULT_TUNNELS
   }
 
-  private connected(tunnel: ListenerTunnel): void {
-    const others = this.tunnels.filter((other) => other !== tunnel)
-    for (const other of others) {
+  private onConnected(tunnel: ListenerTunnel): void {
+    const siblingTunnels = this.tunnels.filter((other) => other !== tunnel)
+    for (const other of siblingTunnels) {
       other.retireOldSessions()
-      other.hurry(HURRY_MS, true)
+      other.dialEarly(EARLY_DIAL_MS, true)
     }
-    const count = Math.min(this.wanted, tunnel.nodeCount)
-    while (!this.isLeaving && this.tunnels.length < count) this.add().start()
+    const count = Math.min(this.wantedCount, tunnel.nodeCount)
+    while (!this.isClosing && this.tunnels.length < count) this.addTunnel().start()
     this.updateSpread(tunnel)
     if (this.openedBefore.has(tunnel)) this.handler.reconnected?.()
     this.openedBefore.add(tunnel)
     const isFirst = !this.isUp
     this.isUp = true
     if (isFirst) this.handler.connected()
-    if (this.connectedCount >= count) this.handler.completed?.()
+    if (this.connectedCount >= count) this.handler.allConnected?.()
   }
 
   /** Logs what the handshake reported, only once, although every tunnel gets it on each connect. */
-  private answered({ notice, publicUrl, otherMachines, features }: NodeFacts): void {
+  private onHandshakeAccepted({ notice, publicUrl, otherMachines, features }: HandshakeInfo): void {
     this.publicUrl = publicUrl
     const { hosts = [] } = this.options
     if (hosts.length > 0 && !features.has('claimed-hosts')) this.warnOnce(HOSTS_IGNORED)
@@ -206,13 +208,13 @@ export class TunnelGroup {
     logger?.warn('notice of a node', { 'endpoint-id': endpointId, notice })
   }
 
-  private disconnected(tunnel: ListenerTunnel, reason: PikoError, retryMs: number): void {
+  private onDisconnected(tunnel: ListenerTunnel, reason: PikoError, retryMs: number): void {
     this.handler.tunnelDown?.(reason)
     this.updateSpread(tunnel)
     if (this.isConnected) return
     const [first] = this.tunnels
     // The first tunnel was waiting only because another one was open.
-    if (this.isUp && first !== tunnel) first?.hurry(HURRY_MS, false)
+    if (this.isUp && first !== tunnel) first?.dialEarly(EARLY_DIAL_MS, false)
     this.isUp = false
     this.handler.disconnected(reason, retryMs)
   }
@@ -225,27 +227,27 @@ export class TunnelGroup {
   private extraDelayMs(tunnel: ListenerTunnel): number {
     const random = Math.random()
     if (this.tunnels.some((other) => other !== tunnel && other.isConnected)) {
-      return random * SPREAD_MS
+      return random * JITTER_MS
     }
     const [first] = this.tunnels
-    return tunnel === first || first?.isFailing === true ? 0 : (0.5 + random) * SPREAD_MS
+    return tunnel === first || first?.isFailing === true ? 0 : (0.5 + random) * JITTER_MS
   }
 
   private updateSpread({ nodeCount }: ListenerTunnel): void {
-    if (this.isLeaving) return
+    if (this.isClosing) return
     const nodes = this.tunnels.flatMap(({ node }) => node ?? [])
-    this.spread.update(nodes, nodeCount, this.wanted)
+    this.spreadMonitor.update(nodes, nodeCount, this.wantedCount)
   }
 
   /** Removes a rejected tunnel. The listener counts as rejected once no tunnel is left. */
-  private refused(tunnel: ListenerTunnel, reason: PikoError): void {
+  private onRejected(tunnel: ListenerTunnel, reason: PikoError): void {
     this.handler.tunnelDown?.(reason)
     this.tunnels.splice(this.tunnels.indexOf(tunnel), 1)
     if (this.tunnels.length === 0) this.handler.refused(reason)
   }
 }
 
-function decoded(node: string): string {
+function decodeNodeId(node: string): string {
   try {
     return decodeURIComponent(node)
   } catch {

@@ -10,13 +10,13 @@ import type { AccessRequest } from './access-request.ts'
 import type { Caller } from './caller.ts'
 import type { Client } from './client-address.ts'
 import type { EndpointPolicy } from './endpoint-policy.ts'
-import type { RuleChoice } from './rules/rule-choice.ts'
+import type { RuleSelection } from './rules/rule-selection.ts'
 import type { PortLookup } from './tcp-port.ts'
 
 /**
  * A request's token and the result of verifying it with the `proxy.auth` keys or the tenant's keys.
  */
-export interface ExaminedToken {
+export interface TokenResult {
   readonly credentials: Credentials
   readonly outcome: Identity | Denied
 }
@@ -33,7 +33,7 @@ export interface AccessCheck extends AccessRequest {
    * Undefined if no token can be required: no keys or tenants are configured, or this is a TLS
    * passthrough connection.
    */
-  token: ExaminedToken | undefined
+  token: TokenResult | undefined
   /**
    * Why the share link cookie was rejected. Used as the reply if the request then lacks a token.
    */
@@ -42,7 +42,7 @@ export interface AccessCheck extends AccessRequest {
   port: PortLookup | undefined
   routeKey: RouteKey
   policy: EndpointPolicy
-  choice: RuleChoice
+  ruleSelection: RuleSelection
   /** The proofs with which the request satisfied its rules, in rule order. */
   proofs: readonly Proof[]
   /** The authenticated caller. Set even if a rule then denies the request. */
@@ -53,20 +53,25 @@ export interface AccessCheck extends AccessRequest {
    */
   isAdmitted: boolean
   /** Set when an open connection is re-evaluated: the original check that admitted it. */
-  readonly opening: AccessCheck | undefined
+  readonly original: AccessCheck | undefined
 }
 
 const NO_ENDPOINT = asRouteKey('')
-const NO_POLICY: EndpointPolicy = { rules: [], filters: [], passesTls: false, balancing: undefined }
-const NO_CHOICE: RuleChoice = { rules: [], fallsBack: true, why: 'no-match' }
+const NO_POLICY: EndpointPolicy = {
+  rules: [],
+  filters: [],
+  isTlsPassthrough: false,
+  balancing: undefined,
+}
+const NO_CHOICE: RuleSelection = { rules: [], fallsBackToProxyAuth: true, why: 'no-match' }
 const NO_PROOFS: readonly Proof[] = []
 
-export function newCheck(request: EdgeRequest, client: Client): AccessCheck {
+export function createAccessCheck(request: EdgeRequest, client: Client): AccessCheck {
   return {
     request,
     mount: undefined,
-    clientAddress: client.namedAddress,
-    isDoubtful: client.isDoubtful,
+    clientAddress: client.clientIp,
+    isAddressUnverified: client.isAddressUnverified,
     isSecure: client.isSecure,
     tenantId: '',
     incarnation: undefined,
@@ -75,10 +80,10 @@ export function newCheck(request: EdgeRequest, client: Client): AccessCheck {
     port: undefined,
     routeKey: NO_ENDPOINT,
     policy: NO_POLICY,
-    choice: NO_CHOICE,
+    ruleSelection: NO_CHOICE,
     proofs: NO_PROOFS,
     caller: undefined,
     isAdmitted: false,
-    opening: undefined,
+    original: undefined,
   }
 }

@@ -1,10 +1,10 @@
 import { DENIALS } from '../../auth/denial.ts'
 import { LINK_PARAMETER } from '../../auth/link-claim.ts'
-import { whenKnown } from '../../auth/port-gate.ts'
+import { whenResolved } from '../../auth/port-gate.ts'
 import type { ProxyGate } from '../../auth/proxy-gate.ts'
 import type { RevokedTokens } from '../../auth/revoked-tokens.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
-import { isField } from '../../http/fields.ts'
+import { isHeader } from '../../http/headers.ts'
 import { endpointIdError } from '../../net/endpoint-id.ts'
 import type { LocalReply } from '../../net/http/local-reply.ts'
 import { badRequest, ERROR_REPLIES, requestError } from '../../net/http/local-reply.ts'
@@ -12,24 +12,24 @@ import { assert } from '../../std/assert.ts'
 import { describeError } from '../../std/errors.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { HostDirectory } from '../hosts/host-directory.ts'
-import { choosePath, slashRedirect } from '../hosts/host-paths.ts'
+import { matchHostPath, trailingSlashRedirect } from '../hosts/host-paths.ts'
 import type { Release, TenantQuotas } from '../tenants/quotas.ts'
-import { routeKeyOf, tenantPrefix } from '../tenants/route-key.ts'
+import { toRouteKey, tenantPrefix } from '../tenants/route-key.ts'
 import type { TenantDirectory } from '../tenants/tenant-directory.ts'
-import type { ByteRate } from '../upstreams/rate-limiter.ts'
-import { type AccessCheck, newCheck } from './access-check.ts'
-import type { AccessMethod, OwnHost } from './access-method.ts'
+import type { BandwidthLimiter } from '../upstreams/bandwidth-limiter.ts'
+import { type AccessCheck, createAccessCheck } from './access-check.ts'
+import type { AccessMethod, InternalHostHandler } from './access-method.ts'
 import { firstReply, type Verdict } from './access-request.ts'
 import type { Client } from './client-address.ts'
 import type { EndpointPolicies } from './endpoint-policy.ts'
-import { Links, withoutLinks } from './links.ts'
-import { lacksKeys, PortToken } from './port-token.ts'
-import { RuleCheck } from './rules/rule-check.ts'
-import { chooseRules } from './rules/rule-choice.ts'
+import { ShareLinks, withoutLinkTokens } from './share-links.ts'
+import { lacksKeys, ProxyTokenAuth } from './proxy-token-auth.ts'
+import { RuleEvaluator } from './rules/rule-evaluator.ts'
+import { selectRules } from './rules/rule-selection.ts'
 import type { RuleRates } from './rules/rule-rates.ts'
-import { serviceRequest } from './service-request.ts'
-import { namesClients, type PortLookup, portRefusal, type TcpPort } from './tcp-port.ts'
-import { PUBLIC_NEIGHBOUR, publicNeighbour } from './public-neighbour.ts'
+import { buildServiceRequest } from './service-request.ts'
+import { authorizesClients, type PortLookup, checkPortAccess, type TcpPort } from './tcp-port.ts'
+import { PUBLIC_NEIGHBOUR, findPublicNeighbour } from './public-neighbour.ts'
 
 /** The result of access control: forward the request to its service, or send a local reply. */
 export type Decision =
@@ -42,7 +42,7 @@ export type Decision =
       /** Releases the request's slot in the tenant's quota. */
       readonly release: Release
       /** The bandwidth limit that all of the tenant's requests share. */
-      readonly rate: ByteRate | undefined
+      readonly rate: BandwidthLimiter | undefined
     }
   | {
       readonly reply: LocalReply
@@ -66,11 +66,11 @@ export interface AccessControlOptions {
   /** See ClusterTable.mayServeHttp. */
   readonly mayServeHttp: (routeKey: RouteKey) => boolean
   readonly hosts: HostDirectory
-  readonly ownHosts: readonly OwnHost[]
+  readonly internalHosts: readonly InternalHostHandler[]
   readonly methods: ReadonlyMap<string, AccessMethod>
   readonly rates: RuleRates
   /** `proxy.links` */
-  readonly takesLinks: boolean
+  readonly areLinksEnabled: boolean
 }
 
 interface Step {
@@ -89,34 +89,34 @@ const MISDIRECTED = requestError(421, 'this endpoint takes TLS connections that 
  */
 export class AccessControl {
   private readonly options: AccessControlOptions
-  private readonly token: PortToken
-  private readonly links: Links
-  private readonly ruleCheck: RuleCheck
+  private readonly token: ProxyTokenAuth
+  private readonly links: ShareLinks
+  private readonly ruleCheck: RuleEvaluator
 
   /** The access control pipeline. The first step that returns a reply stops it. */
   private readonly steps: readonly Step[] = [
     // Resolve the target: one of Piko's internal hosts, or an endpoint and its tenant.
-    { when: 'once', run: (check) => this.ownHost(check) },
-    { when: 'once', run: (check) => this.followHost(check) },
-    { when: 'once', run: (check) => this.examineTokens(check) },
+    { when: 'once', run: (check) => this.serveInternalHost(check) },
+    { when: 'once', run: (check) => this.resolveHost(check) },
+    { when: 'once', run: (check) => this.verifyTokens(check) },
     { when: 'once', run: (check) => this.findEndpoint(check) },
     // Authorize: apply the matching rules, and proxy.auth unless some rule is certain to match.
     { when: 'always', run: (check) => this.requireTenant(check) },
     { when: 'always', run: (check) => this.findRules(check) },
-    { when: 'once', run: (check) => this.ownPath(check) },
-    { when: 'always', run: (check) => this.token.recall(check) },
+    { when: 'once', run: (check) => this.serveInternalPath(check) },
+    { when: 'always', run: (check) => this.token.recheckRevocation(check) },
     { when: 'always', run: (check) => this.requireToken(check) },
-    { when: 'always', run: (check) => this.meetRules(check) },
+    { when: 'always', run: (check) => this.enforceRules(check) },
     { when: 'always', run: (check) => this.guardSession(check) },
     // Only authorized requests count against a rate limit, so unauthenticated clients cannot
     // exhaust it.
-    { when: 'once', run: (check) => this.countRates(check) },
+    { when: 'once', run: (check) => this.enforceRateLimits(check) },
     { when: 'once', run: (check) => admit(check) },
     // Check that the endpoint accepts the request: filters such as blocks, and the service's
     // protocol.
-    { when: 'always', run: (check) => passFilters(check) },
-    { when: 'once', run: (check) => requireKind(check) },
-    { when: 'once', run: ({ mount, request }) => mount && slashRedirect(mount, request) },
+    { when: 'always', run: (check) => applyFilters(check) },
+    { when: 'once', run: (check) => rejectMisdirected(check) },
+    { when: 'once', run: ({ mount, request }) => mount && trailingSlashRedirect(mount, request) },
   ]
 
   private readonly repeatedSteps = this.steps.filter(({ when }) => when === 'always')
@@ -124,9 +124,9 @@ export class AccessControl {
   constructor(options: AccessControlOptions) {
     const { gate, methods, revoked, mayServeHttp } = options
     this.options = options
-    this.token = new PortToken(gate)
-    this.links = new Links(gate, options.takesLinks)
-    this.ruleCheck = new RuleCheck({ methods, revoked, mayServeHttp, token: this.token })
+    this.token = new ProxyTokenAuth(gate)
+    this.links = new ShareLinks(gate, options.areLinksEnabled)
+    this.ruleCheck = new RuleEvaluator({ methods, revoked, mayServeHttp, token: this.token })
   }
 
   /**
@@ -134,15 +134,15 @@ export class AccessControl {
    * asynchronous. The promise never rejects.
    */
   decide(request: EdgeRequest, client: Client): Decision | Promise<Decision> {
-    const check = newCheck(request, client)
+    const check = createAccessCheck(request, client)
     const verdict = firstReply(this.steps, ({ run }) => run(check))
-    if (!(verdict instanceof Promise)) return this.conclude(check, verdict)
+    if (!(verdict instanceof Promise)) return this.toDecision(check, verdict)
     // Check again: access may have been revoked during the wait, before the connection was tracked
     // as open.
     return verdict
-      .then((reply) => reply ?? this.review(check))
-      .catch(failure)
-      .then((reply) => this.conclude(check, reply))
+      .then((reply) => reply ?? this.reevaluate(check))
+      .catch(toInternalError)
+      .then((reply) => this.toDecision(check, reply))
   }
 
   /**
@@ -151,10 +151,13 @@ export class AccessControl {
    * internal hosts.
    */
   decideTls(request: EdgeRequest, client: Client): Decision | undefined {
-    const check = newCheck(request, client)
+    const check = createAccessCheck(request, client)
     const verdict = firstReply(this.steps, ({ run }) => run(check))
-    assert(!(verdict instanceof Promise), 'a TLS connection has no credentials to verify asynchronously')
-    return check.policy.passesTls ? this.conclude(check, verdict) : undefined
+    assert(
+      !(verdict instanceof Promise),
+      'a TLS connection has no credentials to verify asynchronously',
+    )
+    return check.policy.isTlsPassthrough ? this.toDecision(check, verdict) : undefined
   }
 
   /**
@@ -162,49 +165,53 @@ export class AccessControl {
    * re-evaluated.
    */
   decidePort(request: EdgeRequest, client: Client, port: TcpPort, current: PortLookup): Decision {
-    const check = newCheck(request, client)
+    const check = createAccessCheck(request, client)
     const { untilMs } = port
     check.tenantId = port.tenantId
     check.incarnation = port.incarnation
     check.port = current
     // Record the port's expiry as a proof, because a worker has no other way to learn that the port
     // has expired.
-    if (untilMs) check.proofs = [{ way: 'public', caller: undefined, endsAtMs: () => untilMs }]
+    if (untilMs)
+      check.proofs = [{ method: 'public', caller: undefined, expiresAtMs: () => untilMs }]
     const verdict = firstReply(this.steps, ({ run }) => run(check))
-    assert(!(verdict instanceof Promise), 'a TCP connection has no credentials to verify asynchronously')
-    return this.conclude(check, verdict)
+    assert(
+      !(verdict instanceof Promise),
+      'a TCP connection has no credentials to verify asynchronously',
+    )
+    return this.toDecision(check, verdict)
   }
 
   /**
    * Re-evaluates an admitted request against the current configuration, using its recorded caller.
    */
-  review(opening: AccessCheck): Verdict {
-    const check = { ...opening, proofs: [], caller: undefined, opening }
+  reevaluate(original: AccessCheck): Verdict {
+    const check = { ...original, proofs: [], caller: undefined, original }
     const verdict = firstReply(this.repeatedSteps, ({ run }) => run(check))
     assert(!(verdict instanceof Promise), 'recorded credentials are not verified again')
     return verdict
   }
 
-  private ownHost(check: AccessCheck): Verdict | Promise<Verdict> {
-    return firstReply(this.options.ownHosts, (ownHost) => ownHost(check))
+  private serveInternalHost(check: AccessCheck): Verdict | Promise<Verdict> {
+    return firstReply(this.options.internalHosts, (handler) => handler(check))
   }
 
   /**
    * Maps a custom domain to its endpoint and, if configured, its tenant. If the host routes by
    * path, the proxy port terminates TLS itself, since only HTTP requests have a path.
    */
-  private followHost(check: AccessCheck): Verdict {
+  private resolveHost(check: AccessCheck): Verdict {
     const { request } = check
     let target = request.isNamedByHost ? this.options.hosts.find(request.host) : undefined
     if (target === undefined) return undefined
     if (target.paths !== undefined) {
-      const chosen = request.isTcp ? MISDIRECTED : choosePath(target.paths, request.target)
-      if (!('mount' in chosen)) {
+      const pathMatch = request.isTcp ? MISDIRECTED : matchHostPath(target.paths, request.target)
+      if (!('mount' in pathMatch)) {
         check.request = { ...request, endpointId: undefined }
-        return chosen
+        return pathMatch
       }
-      target = chosen.endpoint
-      check.mount = chosen.mount
+      target = pathMatch.endpoint
+      check.mount = pathMatch.mount
     }
     check.request = { ...request, endpointId: target.endpointId, isNamedByHost: target.hasLabel }
     check.tenantId = target.tenantId
@@ -212,11 +219,11 @@ export class AccessControl {
   }
 
   /** A Piko bearer token takes precedence over a share link session. */
-  private examineTokens(check: AccessCheck): Verdict | Promise<Verdict> {
-    const { request, tenantId: owner } = check
-    const verdict = this.token.examine(check)
-    if (!mentionsLink(request)) return verdict
-    return whenKnown(verdict, (reply) => reply ?? this.links.examine(check, owner))
+  private verifyTokens(check: AccessCheck): Verdict | Promise<Verdict> {
+    const { request, tenantId: hostTenantId } = check
+    const verdict = this.token.authenticate(check)
+    if (!mayContainLinkToken(request)) return verdict
+    return whenResolved(verdict, (reply) => reply ?? this.links.authenticate(check, hostTenantId))
   }
 
   /**
@@ -226,18 +233,21 @@ export class AccessControl {
   private findEndpoint(check: AccessCheck): Verdict {
     const { tenants, endpointOfLabel } = this.options
     const { request, tenantId } = check
-    const { endpointId: named, isNamedByHost } = request
-    if (named === undefined) return this.token.refusal(check) ?? ERROR_REPLIES.missingEndpoint
-    const namespace = tenants.namespaceOf(tenantId)
-    const endpointId = isNamedByHost ? endpointOfLabel(tenantPrefix(namespace), named) : named
-    if (endpointId === undefined) return this.token.refusal(check) ?? ERROR_REPLIES.ambiguous
-    if (endpointId !== named) check.request = { ...request, endpointId }
+    const { endpointId: requestedId, isNamedByHost } = request
+    if (requestedId === undefined)
+      return this.token.authorize(check) ?? ERROR_REPLIES.missingEndpoint
+    const namespace = tenants.getNamespace(tenantId)
+    const endpointId = isNamedByHost
+      ? endpointOfLabel(tenantPrefix(namespace), requestedId)
+      : requestedId
+    if (endpointId === undefined) return this.token.authorize(check) ?? ERROR_REPLIES.ambiguous
+    if (endpointId !== requestedId) check.request = { ...request, endpointId }
     // An id taken from the path can be any string, including the route key of another tenant's
     // endpoint.
     const error = endpointIdError(endpointId, namespace)
-    if (error !== undefined) return this.token.refusal(check) ?? badRequest(error)
-    check.routeKey = routeKeyOf(namespace, endpointId)
-    if (tenantId !== '') check.incarnation ??= tenants.incarnationOf(tenantId)
+    if (error !== undefined) return this.token.authorize(check) ?? badRequest(error)
+    check.routeKey = toRouteKey(namespace, endpointId)
+    if (tenantId !== '') check.incarnation ??= tenants.getIncarnation(tenantId)
     return undefined
   }
 
@@ -250,20 +260,24 @@ export class AccessControl {
 
   private findRules(check: AccessCheck): Verdict {
     const { request, mount } = check
-    const policy = this.options.policies.of(check.routeKey)
+    const policy = this.options.policies.get(check.routeKey)
     check.policy = policy
     // The proxy port terminates this TLS connection itself and checks each request separately.
-    if (request.protocol === 'TLS' && !policy.passesTls && !check.isAdmitted) return MISDIRECTED
-    check.choice = chooseRules(policy.rules, mount ? { ...request, target: mount.target } : request)
-    return check.choice.why === 'http-only' ? HTTP_ONLY : undefined
+    if (request.protocol === 'TLS' && !policy.isTlsPassthrough && !check.isAdmitted)
+      return MISDIRECTED
+    check.ruleSelection = selectRules(
+      policy.rules,
+      mount ? { ...request, target: mount.target } : request,
+    )
+    return check.ruleSelection.why === 'http-only' ? HTTP_ONLY : undefined
   }
 
-  private ownPath(check: AccessCheck): Verdict | Promise<Verdict> {
+  private serveInternalPath(check: AccessCheck): Verdict | Promise<Verdict> {
     const { rules } = check.policy
     if (rules.length === 0) return undefined
     return firstReply([...this.options.methods.values()], (method) =>
       rules.some(({ allow }) => allow.includes(method.name))
-        ? method.ownPath?.(check, rules)
+        ? method.serveInternalPath?.(check, rules)
         : undefined,
     )
   }
@@ -272,14 +286,14 @@ export class AccessControl {
   private requireToken(check: AccessCheck): Verdict {
     if (check.port !== undefined) {
       const port = check.port()
-      const refusal = portRefusal(port, check)
-      if (refusal !== undefined || (port && namesClients(port))) return refusal
+      const refusal = checkPortAccess(port, check)
+      if (refusal !== undefined || (port && authorizesClients(port))) return refusal
     }
-    return check.choice.fallsBack ? this.token.refusal(check) : undefined
+    return check.ruleSelection.fallsBackToProxyAuth ? this.token.authorize(check) : undefined
   }
 
-  private meetRules(check: AccessCheck): Verdict | Promise<Verdict> {
-    return firstReply(check.choice.rules, (rule) => this.ruleCheck.run(check, rule))
+  private enforceRules(check: AccessCheck): Verdict | Promise<Verdict> {
+    return firstReply(check.ruleSelection.rules, (rule) => this.ruleCheck.run(check, rule))
   }
 
   /**
@@ -288,41 +302,42 @@ export class AccessControl {
    */
   private guardSession(check: AccessCheck): Verdict {
     const { hosts, policies, tenants } = this.options
-    const { request, tenantId, proofs } = check.opening ?? check
-    if (!hosts.hasPaths || proofs.every(({ endsAtMs }) => endsAtMs === undefined)) return undefined
+    const { request, tenantId, proofs } = check.original ?? check
+    if (!hosts.hasPaths || proofs.every(({ expiresAtMs }) => expiresAtMs === undefined))
+      return undefined
     const paths = hosts.findConfigured(request.host)?.paths ?? []
-    const other = publicNeighbour(paths, request.endpointId ?? '', {
-      rulesOf: (id) => policies.of(tenants.routeKeyOf(tenantId, id)).rules,
+    const neighbour = findPublicNeighbour(paths, request.endpointId ?? '', {
+      getRules: (id) => policies.get(tenants.toRouteKey(tenantId, id)).rules,
       isOpen: lacksKeys(check),
     })
-    return other && { ...PUBLIC_NEIGHBOUR, detail: `${other.endpointId} is public` }
+    return neighbour && { ...PUBLIC_NEIGHBOUR, detail: `${neighbour.endpointId} is public` }
   }
 
-  private countRates({ choice, routeKey }: AccessCheck): Verdict {
-    for (const rule of choice.rules) {
+  private enforceRateLimits({ ruleSelection, routeKey }: AccessCheck): Verdict {
+    for (const rule of ruleSelection.rules) {
       const waitMs = rule.rate && this.options.rates.take(rule, routeKey, performance.now())
       if (!waitMs) continue
-      const fields = { 'Retry-After': String(Math.ceil(waitMs / 1_000)) }
-      return { ...requestError(429, 'too many requests'), fields }
+      const headers = { 'Retry-After': String(Math.ceil(waitMs / 1_000)) }
+      return { ...requestError(429, 'too many requests'), headers }
     }
     return undefined
   }
 
   /** Builds the decision. Acquires a slot in the tenant's quota unless a step has replied. */
-  private conclude(check: AccessCheck, reply: Verdict): Decision {
+  private toDecision(check: AccessCheck, reply: Verdict): Decision {
     const { quotas } = this.options
     const { request, routeKey, tenantId, caller, isAdmitted } = check
     if (reply !== undefined) {
       if (isAdmitted) return { request, routeKey, reply }
       // A step may have replied before the share link token was stripped from the request.
-      const logged = mentionsLink(request) ? withoutLinks(request) : request
-      return { request: { ...logged, caller }, reply }
+      const sanitizedRequest = mayContainLinkToken(request) ? withoutLinkTokens(request) : request
+      return { request: { ...sanitizedRequest, caller }, reply }
     }
     const release = quotas.beginRequest(tenantId)
     if (typeof release === 'string') {
       return { request, routeKey, reply: requestError(429, `too many ${release} of the tenant`) }
     }
-    return { request, routeKey, check, release, rate: quotas.rateOf(tenantId) }
+    return { request, routeKey, check, release, rate: quotas.getRate(tenantId) }
   }
 }
 
@@ -330,17 +345,17 @@ export class AccessControl {
  * A cheap test for a share link token. One search string is enough, because the cookie name
  * contains the query parameter name.
  */
-function mentionsLink({ target, fields }: EdgeRequest): boolean {
-  for (let i = 0; i < fields.length; i += 2) {
-    const name = fields[i] as string
-    const mayHave = isField(name, 'cookie') || isField(name, 'referer')
-    if (mayHave && (fields[i + 1] as string).includes(LINK_PARAMETER)) return true
+function mayContainLinkToken({ target, headers }: EdgeRequest): boolean {
+  for (let i = 0; i < headers.length; i += 2) {
+    const name = headers[i] as string
+    const canCarryToken = isHeader(name, 'cookie') || isHeader(name, 'referer')
+    if (canCarryToken && (headers[i + 1] as string).includes(LINK_PARAMETER)) return true
   }
   return target.includes(LINK_PARAMETER)
 }
 
 function admit(check: AccessCheck): undefined {
-  check.request = serviceRequest(check)
+  check.request = buildServiceRequest(check)
   check.isAdmitted = true
 }
 
@@ -348,10 +363,10 @@ function admit(check: AccessCheck): undefined {
  * An open connection must also pass the filters it was admitted with, since those know its
  * destination.
  */
-function passFilters(check: AccessCheck): Verdict {
+function applyFilters(check: AccessCheck): Verdict {
   let verdict: Verdict
   for (const filter of check.policy.filters) verdict ??= filter.request?.(check)
-  for (const filter of check.opening?.policy.filters ?? []) verdict ??= filter.request?.(check)
+  for (const filter of check.original?.policy.filters ?? []) verdict ??= filter.request?.(check)
   return verdict
 }
 
@@ -359,11 +374,11 @@ function passFilters(check: AccessCheck): Verdict {
  * Rejects HTTP requests for a TLS passthrough endpoint. Browsers send them when they reuse a
  * connection to another host with the same certificate.
  */
-function requireKind({ policy, request }: AccessCheck): Verdict {
-  return policy.passesTls && !request.isTcp ? MISDIRECTED : undefined
+function rejectMisdirected({ policy, request }: AccessCheck): Verdict {
+  return policy.isTlsPassthrough && !request.isTcp ? MISDIRECTED : undefined
 }
 
 /** Builds the reply for an access method whose promise rejected. */
-function failure(error: unknown): LocalReply {
+function toInternalError(error: unknown): LocalReply {
   return { ...requestError(500, 'internal error'), detail: describeError(error) }
 }

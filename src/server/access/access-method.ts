@@ -1,8 +1,8 @@
-import type { Fields } from '../../http/fields.ts'
+import type { RawHeaders } from '../../http/headers.ts'
 import type { LocalReply } from '../../net/http/local-reply.ts'
 import type { AccessRequest, Verdict } from './access-request.ts'
 import type { Caller } from './caller.ts'
-import type { AccessRule, Admission } from './rules/settings.ts'
+import type { AccessRule, AccessMethodName } from './rules/settings.ts'
 
 /**
  * Credentials that an access method has accepted. The rule's `claims` have not been checked yet. An
@@ -10,29 +10,29 @@ import type { AccessRule, Admission } from './rules/settings.ts'
  * again.
  */
 export interface Proof {
-  readonly way: Admission
+  readonly method: AccessMethodName
   /** Undefined if the request was accepted anonymously. */
   readonly caller: Caller | undefined
   /** The request headers with the credentials removed. Undefined leaves the headers unchanged. */
-  readonly fields?: Readonly<Fields> | undefined
+  readonly headers?: Readonly<RawHeaders> | undefined
   /**
    * Validated headers to send to the service. Client headers with the same names are removed from
    * `headers`.
    */
-  readonly serviceFields?: Readonly<Fields> | undefined
+  readonly serviceHeaders?: Readonly<RawHeaders> | undefined
   /** Validated headers to add to the service's response. */
-  readonly responseFields?: Readonly<Fields> | undefined
+  readonly responseHeaders?: Readonly<RawHeaders> | undefined
   /**
    * Whether the proof also satisfies another rule that allows this method. If omitted, it satisfies
    * every such rule.
    */
-  readonly fits?: (rule: AccessRule) => boolean
+  readonly satisfies?: (rule: AccessRule) => boolean
   /**
    * Returns when the proof expires, given that its connection last transferred data at `usedAtMs`
    * (both Unix time in ms). Polled every second. If omitted, the proof is valid as long as its
    * connection.
    */
-  readonly endsAtMs?: (usedAtMs: number) => number
+  readonly expiresAtMs?: (usedAtMs: number) => number
 }
 
 /**
@@ -41,25 +41,28 @@ export interface Proof {
  * If its promise rejects, the client gets a 500.
  */
 export interface AccessMethod {
-  readonly name: Exclude<Admission, 'public' | 'token'>
+  readonly name: Exclude<AccessMethodName, 'public' | 'token'>
   /**
    * Authenticates the request. Returns undefined if it has no credentials of this kind. The rule's
    * other methods are still tried after a rejection.
    */
-  identify(asked: AccessRequest, rule: AccessRule): Proof | Verdict | Promise<Proof | Verdict>
+  identify(access: AccessRequest, rule: AccessRule): Proof | Verdict | Promise<Proof | Verdict>
   /**
    * Returns the reply for a request with missing or revoked credentials. If a rule allows several
    * methods, the first reply that is not a 401 wins. Otherwise their WWW-Authenticate headers are
    * combined.
    */
-  challenge(asked: AccessRequest, rule: AccessRule): LocalReply | Promise<LocalReply>
+  challenge(access: AccessRequest, rule: AccessRule): LocalReply | Promise<LocalReply>
   /**
    * Serves Piko's internal paths before any rule is applied. Called for endpoints that have a rule
    * allowing this method. `rules` holds all of the endpoint's rules, in order.
    */
-  ownPath?(asked: AccessRequest, rules: readonly AccessRule[]): Verdict | Promise<Verdict>
+  serveInternalPath?(
+    access: AccessRequest,
+    rules: readonly AccessRule[],
+  ): Verdict | Promise<Verdict>
   /** Returns a custom reply for a caller that lacks the claims the rule requires. */
-  denial?(asked: AccessRequest, caller: Caller, rule: AccessRule): Verdict
+  denial?(access: AccessRequest, caller: Caller, rule: AccessRule): Verdict
 }
 
 /** A request whose endpoint has not been resolved yet. */
@@ -69,4 +72,4 @@ export type HostRequest = Pick<AccessRequest, 'request' | 'clientAddress' | 'isS
  * Serves a host that belongs to Piko rather than to an endpoint, before any token check. Returns
  * undefined to continue with normal processing.
  */
-export type OwnHost = (asked: HostRequest) => Verdict | Promise<LocalReply>
+export type InternalHostHandler = (access: HostRequest) => Verdict | Promise<LocalReply>

@@ -22,7 +22,7 @@ export interface AccessRequest {
   /** The client IP, as reported by trusted proxies. */
   readonly clientAddress: string
   /** True if `clientAddress` may be a proxy's IP. It must then not be used to grant access. */
-  readonly isDoubtful: boolean
+  readonly isAddressUnverified: boolean
   /** Whether the client uses TLS, either to this node or to a trusted proxy in front of it. */
   readonly isSecure: boolean
 }
@@ -37,13 +37,13 @@ export type Verdict = LocalReply | undefined
  */
 export function firstReply<Item>(
   items: readonly Item[],
-  ask: (item: Item) => Verdict | Promise<Verdict>,
-  from = 0,
+  evaluate: (item: Item) => Verdict | Promise<Verdict>,
+  startIndex = 0,
 ): Verdict | Promise<Verdict> {
-  for (let i = from; i < items.length; i++) {
-    const verdict = ask(items[i] as Item)
+  for (let i = startIndex; i < items.length; i++) {
+    const verdict = evaluate(items[i] as Item)
     if (verdict instanceof Promise) {
-      return verdict.then((reply) => reply ?? firstReply(items, ask, i + 1))
+      return verdict.then((reply) => reply ?? firstReply(items, evaluate, i + 1))
     }
     if (verdict !== undefined) return verdict
   }

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
 import { RevokedTokens } from '../../auth/revoked-tokens.ts'
-import { callerOf } from './caller.ts'
-import { unmetCondition } from './rules/claim-conditions.ts'
+import { callerFromClaims } from './caller.ts'
+import { findUnmetCondition } from './rules/claim-conditions.ts'
 
 const USUAL = { nameClaim: '', emailClaim: '', groupsClaim: '', trustEmail: false }
 
 const caller = (claims, settings = {}) =>
-  callerOf({ sub: 'x1', ...claims }, { ...USUAL, ...settings })
+  callerFromClaims({ sub: 'x1', ...claims }, { ...USUAL, ...settings })
 
 test.each([
   [{ email: 'a@x', email_verified: true }, {}, 'a@x'],
@@ -52,7 +52,7 @@ test.each([
   ['email: *@corp.test', verified('ann@evil.test@corp.test'), false],
   ['email: *@corp.test', { email: 'ann@corp.test' }, false],
 ])('a rule requiring %s matches the claims %j: %s', (pair, claims, isMet) => {
-  expect(unmetCondition([pair], caller(claims)) === undefined).toBe(isMet)
+  expect(findUnmetCondition([pair], caller(claims)) === undefined).toBe(isMet)
 })
 
 test.each([
@@ -62,10 +62,15 @@ test.each([
   [{ preferred_username: 'ann' }, {}, 'sub:ann', false],
   [{ email: 'ann@corp.test', iat: 2 }, {}, 'sub:ann@corp.test', false],
   [{ jti: 'A@b' }, {}, 'jti:a@b', false],
-])('a caller with claims %j and settings %j is revoked by %s: %s', (claims, settings, key, isRevoked) => {
-  const revoked = new RevokedTokens()
-  revoked.set(key, { issuedUntilMs: 1_000, expiresAtMs: Infinity })
-  expect(revoked.keyOf(caller(claims, settings), '')).toBe(isRevoked ? key : undefined)
-  revoked.delete(key)
-  expect(revoked.has(caller(claims, settings), '')).toBe(false)
-})
+])(
+  'a caller with claims %j and settings %j is revoked by %s: %s',
+  (claims, settings, key, isRevoked) => {
+    const revoked = new RevokedTokens()
+    revoked.set(key, { issuedUntilMs: 1_000, expiresAtMs: Infinity })
+    expect(revoked.findRevocationKey(caller(claims, settings), '')).toBe(
+      isRevoked ? key : undefined,
+    )
+    revoked.delete(key)
+    expect(revoked.has(caller(claims, settings), '')).toBe(false)
+  },
+)

@@ -1,5 +1,5 @@
 import type { CallerSettings } from '../../auth/caller-settings.ts'
-import { aliasesOf, type Claims, claimValues } from '../../auth/claims.ts'
+import { getAliases, type Claims, claimValues } from '../../auth/claims.ts'
 import type { Revocable } from '../../auth/revoked-tokens.ts'
 
 /**
@@ -21,7 +21,7 @@ const EMAIL_MAX = 254
 const NAME_MAX = 255
 
 /** Builds a caller from the verified claims of a login, an access token or any other token. */
-export function callerOf(claims: Claims, settings: CallerSettings): Caller {
+export function callerFromClaims(claims: Claims, settings: CallerSettings): Caller {
   const { nameClaim, emailClaim, groupsClaim } = settings
   const { iss, sub, jti, iat } = claims
   const [name = ''] = nameClaim === '' ? [] : claimValues(claims, nameClaim)
@@ -29,9 +29,9 @@ export function callerOf(claims: Claims, settings: CallerSettings): Caller {
     issuer: typeof iss === 'string' && iss.length <= NAME_MAX ? iss : undefined,
     subject: typeof sub === 'string' ? sub : '',
     name: name === '' || name.length > NAME_MAX ? undefined : name,
-    email: verifiedEmail(claims, settings),
+    email: getVerifiedEmail(claims, settings),
     groups: claimValues(claims, groupsClaim || 'groups'),
-    aliases: aliasesOf(claims, [nameClaim, emailClaim]),
+    aliases: getAliases(claims, [nameClaim, emailClaim]),
     claims,
     tokenId: typeof jti === 'string' ? jti : undefined,
     issuedAtMs: typeof iat === 'number' ? iat * 1_000 : 0,
@@ -42,7 +42,7 @@ export function callerOf(claims: Claims, settings: CallerSettings): Caller {
  * Returns the values that a rule matches a claim name against. `sub`, `email` and `groups` come
  * from the caller's normalized properties, all others from the raw claims.
  */
-export function valuesOf(caller: Caller, name: string): readonly string[] {
+export function getCallerValues(caller: Caller, name: string): readonly string[] {
   switch (name) {
     case 'sub':
       return [caller.subject]
@@ -59,7 +59,7 @@ export function valuesOf(caller: Caller, name: string): readonly string[] {
  * Returns the email address only if it is verified, since many IdPs let users enter any address.
  * Amazon Cognito sends `email_verified` as a string.
  */
-function verifiedEmail(claims: Claims, settings: CallerSettings): string | undefined {
+function getVerifiedEmail(claims: Claims, settings: CallerSettings): string | undefined {
   const claim = settings.emailClaim || 'email'
   const [email] = claimValues(claims, claim)
   const [flag] = claim === 'email' ? claimValues(claims, 'email_verified') : []

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { LogWatch } from '../../../test/support/log-watch.ts'
 import { setPeer } from '../../net/socket/peer-address.ts'
-import { ipBytes, ipText } from '../../std/ip-address.ts'
+import { parseIp, formatIp } from '../../std/ip-address.ts'
 import { TrustedProxies } from './client-address.ts'
 
 const TRUSTED = ['10.0.0.0/8', 'fd00::/8']
@@ -13,9 +13,9 @@ const socketFrom = (remoteAddress) => Object.create({ remoteAddress })
 /** Returns the resolved client IP, with `?` appended if it is unverified. */
 function found(lines, { hops = 1, socket = socketFrom('10.0.0.2'), log = new LogWatch() } = {}) {
   const proxies = new TrustedProxies('proxy', { trustedProxies: TRUSTED, trustedHops: hops }, log)
-  const fields = lines.flatMap((line) => ['X-Forwarded-For', line, 'Accept', '*/*'])
-  const { namedAddress, isDoubtful } = proxies.clientOf(socket, fields)
-  return isDoubtful ? `${namedAddress}?` : namedAddress
+  const headers = lines.flatMap((line) => ['X-Forwarded-For', line, 'Accept', '*/*'])
+  const { clientIp, isAddressUnverified } = proxies.resolveClient(socket, headers)
+  return isAddressUnverified ? `${clientIp}?` : clientIp
 }
 
 test.each([
@@ -28,13 +28,23 @@ test.each([
   ['a client in the trusted range that forges an entry', 1, ['192.0.2.1, 10.1.1.1'], '10.1.1.1?'],
   ['two proxies and one hop', 1, ['203.0.113.9', '10.0.0.1'], '10.0.0.1?'],
   ['two proxies', 2, ['203.0.113.9, 10.0.0.1'], '203.0.113.9'],
-  ['two proxies, in separate header lines', 2, ['10.1.1.1', '203.0.113.9', '10.0.0.1'], '203.0.113.9'],
+  [
+    'two proxies, in separate header lines',
+    2,
+    ['10.1.1.1', '203.0.113.9', '10.0.0.1'],
+    '203.0.113.9',
+  ],
   ['two proxies, with ports', 2, ['203.0.113.9:1,\t[fd00::1]:2'], '203.0.113.9'],
   ['a client connected directly to the inner proxy', 2, ['10.1.1.1, 203.0.113.9'], '203.0.113.9'],
   ['a chain shorter than trusted_hops', 3, ['203.0.113.9, 10.0.0.1'], '203.0.113.9'],
   ['the outer proxy itself', 2, ['10.0.0.1'], '10.0.0.1'],
   ['three proxies and two hops', 2, ['203.0.113.9, 10.0.0.3, 10.0.0.1'], '10.0.0.3?'],
-  ['an outer proxy that reports an unknown address', 2, ['192.0.2.1, unknown, 10.0.0.1'], '10.0.0.1?'],
+  [
+    'an outer proxy that reports an unknown address',
+    2,
+    ['192.0.2.1, unknown, 10.0.0.1'],
+    '10.0.0.1?',
+  ],
   ['an empty last line', 1, ['192.0.2.1', ''], '10.0.0.2?'],
 ])('TrustedProxies: resolves the client IP for %s', (_, hops, lines, expected) => {
   expect(found(lines, { hops })).toBe(expected)
@@ -81,7 +91,7 @@ test.each([
 test('TrustedProxies: normalizes every notation of an address to the same string', () => {
   fc.assert(
     fc.property(fc.oneof(fc.ipV4(), fc.ipV6()), (address) => {
-      expect(found([address])).toBe(ipText(ipBytes(address)))
+      expect(found([address])).toBe(formatIp(parseIp(address)))
     }),
   )
 })
@@ -109,9 +119,9 @@ test('TrustedProxies: warns once per reason about an unverified client IP and me
   const log = new LogWatch()
   const proxies = new TrustedProxies('upstream', { trustedProxies: TRUSTED, trustedHops: 1 }, log)
   for (const line of ['192.0.2.1', '192.0.2.1, 10.0.0.1', '192.0.2.2, 10.0.0.3', 'a', 'b']) {
-    proxies.clientOf(socketFrom('::ffff:10.0.0.2'), ['x-forwarded-for', line])
+    proxies.resolveClient(socketFrom('::ffff:10.0.0.2'), ['x-forwarded-for', line])
   }
-  expect(log.fieldsOf("the client's address is in doubt")).toMatchObject([
+  expect(log.injectHeaders("the client's address is in doubt")).toMatchObject([
     { 'client-ip': '10.0.0.1', entry: '192.0.2.1', setting: 'upstream.trusted_hops' },
     { 'client-ip': '10.0.0.2', entry: 'a', setting: 'upstream.trusted_hops' },
   ])

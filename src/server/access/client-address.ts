@@ -1,9 +1,9 @@
 import type { Socket } from 'node:net'
-import { type Fields, fieldValue, isField } from '../../http/fields.ts'
+import { type RawHeaders, headerValue, isHeader } from '../../http/headers.ts'
 import type { Logger } from '../../log/logger.ts'
-import { NetworkSet } from '../../net/limits/network-set.ts'
+import { CidrSet } from '../../net/limits/cidr-set.ts'
 import { hasProxiedPeer, peerAddress } from '../../net/socket/peer-address.ts'
-import { ipBytes, ipText } from '../../std/ip-address.ts'
+import { parseIp, formatIp } from '../../std/ip-address.ts'
 import { RepeatFilter } from '../../std/repeat-filter.ts'
 import type { ClientInfo } from '../edge/forwarded-head.ts'
 
@@ -17,12 +17,12 @@ export interface ClientAddress {
    * The client IP as reported by trusted proxies, used for rules, rate limits, bans and logs. It is
    * in canonical form without a port, or empty if the socket is already closed.
    */
-  readonly namedAddress: string
+  readonly clientIp: string
   /**
    * True if `clientIp` may be a proxy's IP rather than the client's. It then matches no CIDR range
    * in `networks`.
    */
-  readonly isDoubtful: boolean
+  readonly isAddressUnverified: boolean
 }
 
 /** The sender of a request to the proxy port. */
@@ -38,13 +38,13 @@ export interface ProxyTrust {
   readonly trustedHops: number
 }
 
-const DOUBTS = {
+const UNVERIFIED_REASONS = {
   unread: 'it is a trusted proxy, and X-Forwarded-For has further entries before it',
   malformed: 'the entry of X-Forwarded-For that this proxy wrote is not an address',
 } as const
 
 /** The minimum interval between two warnings with the same reason. */
-const REPEAT_MS = 60_000
+const WARNING_INTERVAL_MS = 60_000
 
 /** Long enough for an IPv6 address with a zone and a port. A longer entry cannot be an address. */
 const ENTRY_CHARACTERS_MAX = 72
@@ -67,8 +67,8 @@ const ENTRY_CHARACTERS_MAX = 72
 export class TrustedProxies {
   private readonly port: 'proxy' | 'upstream'
   private readonly logger: Pick<Logger, 'warn'>
-  private readonly trusted = new NetworkSet([])
-  private readonly repeats = new RepeatFilter(REPEAT_MS)
+  private readonly trusted = new CidrSet([])
+  private readonly repeats = new RepeatFilter(WARNING_INTERVAL_MS)
   private hops = 1
 
   constructor(port: 'proxy' | 'upstream', settings: ProxyTrust, logger: Pick<Logger, 'warn'>) {
@@ -87,32 +87,36 @@ export class TrustedProxies {
     return this.trusted.includes(address)
   }
 
-  clientOf(socket: Socket, fields: Readonly<Fields>): ClientAddress {
+  resolveClient(socket: Socket, headers: Readonly<RawHeaders>): ClientAddress {
     const address = peerAddress(socket)
     const isProxy = this.includes(address)
-    let unread = isProxy ? forwardedFor(fields) : undefined
-    let namedAddress = address
-    let isDoubtful = false
-    for (let hop = isProxy && hasProxiedPeer(socket) ? 2 : 1; unread !== undefined; hop++) {
-      const comma = unread.lastIndexOf(',')
-      const entry = unread.slice(comma + 1).trim()
-      const named = hop > this.hops ? undefined : addressIn(entry)
-      if (named === undefined) {
-        this.logDoubt(hop > this.hops ? 'unread' : 'malformed', namedAddress, entry)
-        isDoubtful = true
+    let remaining = isProxy ? joinForwardedFor(headers) : undefined
+    let clientIp = address
+    let isAddressUnverified = false
+    for (let hop = isProxy && hasProxiedPeer(socket) ? 2 : 1; remaining !== undefined; hop++) {
+      const comma = remaining.lastIndexOf(',')
+      const entry = remaining.slice(comma + 1).trim()
+      const entryAddress = hop > this.hops ? undefined : parseEntryAddress(entry)
+      if (entryAddress === undefined) {
+        this.warnUnverified(hop > this.hops ? 'unread' : 'malformed', clientIp, entry)
+        isAddressUnverified = true
         break
       }
-      namedAddress = named
-      unread = comma >= 0 && this.includes(named) ? unread.slice(0, comma) : undefined
+      clientIp = entryAddress
+      remaining = comma >= 0 && this.includes(entryAddress) ? remaining.slice(0, comma) : undefined
     }
-    return { address, isProxy, namedAddress, isDoubtful }
+    return { address, isProxy, clientIp, isAddressUnverified }
   }
 
-  private logDoubt(doubt: keyof typeof DOUBTS, address: string, entry: string): void {
-    if (!this.repeats.isNew(doubt, performance.now())) return
+  private warnUnverified(
+    reason: keyof typeof UNVERIFIED_REASONS,
+    address: string,
+    entry: string,
+  ): void {
+    if (!this.repeats.isNew(reason, performance.now())) return
     this.logger.warn("the client's address is in doubt", {
       'client-ip': address,
-      reason: DOUBTS[doubt],
+      reason: UNVERIFIED_REASONS[reason],
       entry: entry.slice(0, ENTRY_CHARACTERS_MAX),
       setting: `${this.port}.trusted_hops`,
       hops: this.hops,
@@ -124,16 +128,20 @@ export class TrustedProxies {
  * Whether the client uses TLS. X-Forwarded-Proto from a trusted proxy overrides the port's
  * `scheme`.
  */
-export function speaksTls(isProxy: boolean, fields: Readonly<Fields>, scheme: string): boolean {
-  return ((isProxy ? fieldValue(fields, 'x-forwarded-proto') : undefined) ?? scheme) === 'https'
+export function clientUsesTls(
+  isProxy: boolean,
+  headers: Readonly<RawHeaders>,
+  scheme: string,
+): boolean {
+  return ((isProxy ? headerValue(headers, 'x-forwarded-proto') : undefined) ?? scheme) === 'https'
 }
 
 /** Joins all X-Forwarded-For headers into one list (RFC 9110 §5.3). Undefined if there are none. */
-function forwardedFor(fields: Readonly<Fields>): string | undefined {
+function joinForwardedFor(headers: Readonly<RawHeaders>): string | undefined {
   let list: string | undefined
-  for (let i = 0; i < fields.length; i += 2) {
-    if (!isField(fields[i] as string, 'x-forwarded-for')) continue
-    const line = fields[i + 1] as string
+  for (let i = 0; i < headers.length; i += 2) {
+    if (!isHeader(headers[i] as string, 'x-forwarded-for')) continue
+    const line = headers[i + 1] as string
     list = list === undefined ? line : `${list},${line}`
   }
   return list
@@ -148,7 +156,7 @@ const PLAIN_IPV4 =
 const PLAIN_IPV6 = /^(?:[1-9a-f][\da-f]{0,3}:){7}[1-9a-f][\da-f]{0,3}$/
 
 /** `[2001:db8::1]`, `[2001:db8::1]:443` or `192.0.2.1:443` */
-const ENCLOSED = /^(?:\[(.*:.*)\](?::\d{1,5})?|([\d.]+):\d{1,5})$/
+const BRACKETED_OR_WITH_PORT = /^(?:\[(.*:.*)\](?::\d{1,5})?|([\d.]+):\d{1,5})$/
 
 /** An IPv6 zone id identifies one of the proxy's interfaces (RFC 4007 §11). */
 const ZONED = /^(.*:.*)%[\w.-]+$/
@@ -157,11 +165,11 @@ const ZONED = /^(.*:.*)%[\w.-]+$/
  * Parses an entry into a canonical IP address, converting IPv4-mapped addresses to IPv4. Returns
  * undefined if the entry is malformed.
  */
-function addressIn(entry: string): string | undefined {
+function parseEntryAddress(entry: string): string | undefined {
   if (PLAIN_IPV4.test(entry) || PLAIN_IPV6.test(entry)) return entry
   if (entry.length > ENTRY_CHARACTERS_MAX) return undefined
-  const [, bracketed, beforePort] = ENCLOSED.exec(entry) ?? []
+  const [, bracketed, beforePort] = BRACKETED_OR_WITH_PORT.exec(entry) ?? []
   const host = bracketed ?? beforePort ?? entry
-  const bytes = ipBytes(ZONED.exec(host)?.[1] ?? host)
-  return bytes && ipText(bytes)
+  const bytes = parseIp(ZONED.exec(host)?.[1] ?? host)
+  return bytes && formatIp(bytes)
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { Cookie, keptPrivate, withoutForgedCookies, withoutOwnCookies } from './cookies.ts'
+import { Cookie, withPrivateCaching, withoutForgedCookies, withoutPikoCookies } from './cookies.ts'
 
 test.each([
   ['__Host-piko-s=v', 'v'],
@@ -13,19 +13,19 @@ test.each([
 })
 
 test("withoutPikoCookies: leaves the service's cookies unchanged", () => {
-  const fields = [
+  const headers = [
     'Cookie',
     '__Host-piko-a=1; a=b;c=d; __Host-piko-b=2',
     'cookie',
     '__Host-piko-c=3',
   ]
-  expect(withoutOwnCookies([...fields, 'Host', 'h'])).toEqual(['Cookie', 'a=b;c=d', 'Host', 'h'])
+  expect(withoutPikoCookies([...headers, 'Host', 'h'])).toEqual(['Cookie', 'a=b;c=d', 'Host', 'h'])
 })
 
 test('withoutForgedCookies: a service cannot set a Piko cookie, in any spelling', () => {
   const forged = ['__Host-piko-a=1', '__HOST-PIKO-a =1', '=__Host-piko-a=1', ' = __Host-piko-a=1']
-  const fields = [...forged, '__Host-own=1'].flatMap((cookie) => ['set-Cookie', cookie])
-  expect(withoutForgedCookies(fields)).toEqual(['set-Cookie', '__Host-own=1'])
+  const headers = [...forged, '__Host-own=1'].flatMap((cookie) => ['set-Cookie', cookie])
+  expect(withoutForgedCookies(headers)).toEqual(['set-Cookie', '__Host-own=1'])
 })
 
 test.each([
@@ -33,8 +33,8 @@ test.each([
   [['Cache-Control', 'public, max-age=60, S-MaxAge=600'], 'private, max-age=60'],
   [['cache-control', 'private="a, b", no-cache', 'Cache-Control', 'public'], 'private, no-cache'],
   [['CDN-Cache-Control', 'max-age=9', 'Surrogate-Control', 'max-age=9'], 'private'],
-])('withPrivateCaching: %j becomes %s', (fields, directives) => {
-  expect(keptPrivate([...fields, 'ETag', '"1"'])).toEqual([
+])('withPrivateCaching: %j becomes %s', (headers, directives) => {
+  expect(withPrivateCaching([...headers, 'ETag', '"1"'])).toEqual([
     'ETag',
     '"1"',
     'Cache-Control',

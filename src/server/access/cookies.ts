@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto'
-import { type Fields, isField } from '../../http/fields.ts'
+import { type RawHeaders, isHeader } from '../../http/headers.ts'
 
 /** Browsers accept a `__Host-` cookie only from the exact host (RFC 6265bis §4.1.3.2). */
 const PREFIX = '__Host-piko-'
@@ -8,16 +8,17 @@ const PREFIX = '__Host-piko-'
  * Matches Piko's cookies loosely: browsers and frameworks differ in case handling, and a nameless
  * cookie is sent as just its value.
  */
-const OWN_COOKIE = /^[\s=]*__host-piko-/i
+const PIKO_COOKIE = /^[\s=]*__host-piko-/i
 
 /** Headers that make a CDN cache a response regardless of Cache-Control (RFC 9213). */
-const FOR_SHARED_CACHES = /^(?:.+-cache-control|surrogate-control|x-accel-expires)$/i
+const CDN_CACHE_HEADER = /^(?:.+-cache-control|surrogate-control|x-accel-expires)$/i
 
 /**
  * Cache-Control directives that let shared caches store a response, possibly without some of its
  * headers.
  */
-const SHARING = /(?:^|,)\s*(?:public|s-maxage|private)\s*(?:=\s*(?:"[^"]*"|[^,]*))?\s*(?=,|$)/gi
+const SHARED_CACHE_DIRECTIVE =
+  /(?:^|,)\s*(?:public|s-maxage|private)\s*(?:=\s*(?:"[^"]*"|[^,]*))?\s*(?=,|$)/gi
 
 /** One of Piko's cookies. */
 export class Cookie {
@@ -33,17 +34,17 @@ export class Cookie {
    * Returns this cookie's variant for a path prefix of a path-routed host. `__Host-` cookies cannot
    * be scoped with Path, so each prefix gets a different name.
    */
-  below(prefix = ''): Cookie {
+  forPathPrefix(prefix = ''): Cookie {
     if (prefix === '') return this
     return new Cookie(`${this.name}-${hash('sha256', prefix, 'hex').slice(0, 16)}`)
   }
 
   /** Returns the cookie's value from the request headers. */
-  read(fields: Readonly<Fields>): string | undefined {
+  read(headers: Readonly<RawHeaders>): string | undefined {
     const { start } = this
-    for (let i = 0; i < fields.length; i += 2) {
-      if (!isField(fields[i] as string, 'cookie')) continue
-      const line = fields[i + 1] as string
+    for (let i = 0; i < headers.length; i += 2) {
+      if (!isHeader(headers[i] as string, 'cookie')) continue
+      const line = headers[i + 1] as string
       for (let at = line.indexOf(start); at >= 0; at = line.indexOf(start, at + 1)) {
         // Require a cookie boundary: a sibling host could set a cookie with this string inside its
         // name or value.
@@ -59,8 +60,8 @@ export class Cookie {
    * Returns a Set-Cookie value. SameSite is Lax because Strict would omit the cookie on the
    * redirect back from the IdP.
    */
-  set(value: string, lastsMs: number): string {
-    const seconds = Math.max(0, Math.ceil(lastsMs / 1_000))
+  set(value: string, maxAgeMs: number): string {
+    const seconds = Math.max(0, Math.ceil(maxAgeMs / 1_000))
     return `${this.start}${value}; Path=/; Max-Age=${seconds}; Secure; HttpOnly; SameSite=Lax`
   }
 
@@ -70,28 +71,31 @@ export class Cookie {
 }
 
 /** Removes Piko's cookies from request headers. Returns the same array if there are none. */
-export function withoutOwnCookies(fields: Readonly<Fields>, own = OWN_COOKIE): Readonly<Fields> {
-  let kept: Fields | undefined
-  for (let i = 0; i < fields.length; i += 2) {
-    const name = fields[i] as string
-    const value = fields[i + 1] as string
-    if (!isField(name, 'cookie') || !value.includes(PREFIX)) {
+export function withoutPikoCookies(
+  headers: Readonly<RawHeaders>,
+  cookiePattern = PIKO_COOKIE,
+): Readonly<RawHeaders> {
+  let kept: RawHeaders | undefined
+  for (let i = 0; i < headers.length; i += 2) {
+    const name = headers[i] as string
+    const value = headers[i + 1] as string
+    if (!isHeader(name, 'cookie') || !value.includes(PREFIX)) {
       kept?.push(name, value)
       continue
     }
-    kept ??= fields.slice(0, i)
-    const others = value.split(';').filter((cookie) => !own.test(cookie))
-    if (others.length > 0) kept.push(name, others.join(';').trimStart())
+    kept ??= headers.slice(0, i)
+    const otherCookies = value.split(';').filter((cookie) => !cookiePattern.test(cookie))
+    if (otherCookies.length > 0) kept.push(name, otherCookies.join(';').trimStart())
   }
-  return kept ?? fields
+  return kept ?? headers
 }
 
 /** Removes the Set-Cookie headers with which a service would set one of Piko's cookies. */
-export function withoutForgedCookies(fields: Fields, own = OWN_COOKIE): Fields {
-  let kept = fields
-  for (let i = fields.length - 2; i >= 0; i -= 2) {
-    if (!isField(fields[i] as string, 'set-cookie')) continue
-    if (own.test(fields[i + 1] as string)) kept = kept.toSpliced(i, 2)
+export function withoutForgedCookies(headers: RawHeaders, cookiePattern = PIKO_COOKIE): RawHeaders {
+  let kept = headers
+  for (let i = headers.length - 2; i >= 0; i -= 2) {
+    if (!isHeader(headers[i] as string, 'set-cookie')) continue
+    if (cookiePattern.test(headers[i + 1] as string)) kept = kept.toSpliced(i, 2)
   }
   return kept
 }
@@ -100,16 +104,16 @@ export function withoutForgedCookies(fields: Fields, own = OWN_COOKIE): Fields {
  * Rewrites response headers so that only the browser may cache the response. Shared caches assume
  * this for requests with Authorization (RFC 9111 §3.5), but not for cookie-authenticated ones.
  */
-export function keptPrivate(fields: Readonly<Fields>): Fields {
-  const kept: Fields = []
+export function withPrivateCaching(headers: Readonly<RawHeaders>): RawHeaders {
+  const kept: RawHeaders = []
   let directives = 'private'
-  for (let i = 0; i < fields.length; i += 2) {
-    const name = fields[i] as string
-    const value = fields[i + 1] as string
-    if (isField(name, 'cache-control')) {
-      const others = value.replace(SHARING, '').replace(/^[\s,]+/, '')
-      if (others !== '') directives += `, ${others}`
-    } else if (name.length < 15 || !FOR_SHARED_CACHES.test(name)) kept.push(name, value)
+  for (let i = 0; i < headers.length; i += 2) {
+    const name = headers[i] as string
+    const value = headers[i + 1] as string
+    if (isHeader(name, 'cache-control')) {
+      const otherDirectives = value.replace(SHARED_CACHE_DIRECTIVE, '').replace(/^[\s,]+/, '')
+      if (otherDirectives !== '') directives += `, ${otherDirectives}`
+    } else if (name.length < 15 || !CDN_CACHE_HEADER.test(name)) kept.push(name, value)
   }
   kept.push('Cache-Control', directives)
   return kept

@@ -2,14 +2,14 @@ import { expect, test, vi } from 'vitest'
 import { ClusterTable } from '../../cluster/cluster-table.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
 import { BalancingRules } from '../balancing/balancing-rules.ts'
-import { EndpointPolicies, type FilterSource, REMEMBERED_MAX } from './endpoint-policy.ts'
+import { EndpointPolicies, type FilterProvider, CACHED_POLICIES_MAX } from './endpoint-policy.ts'
 import { AccessRules } from './rules/access-rules.ts'
 
 const SHOP = asRouteKey('shop')
 const WIKI = asRouteKey('wiki')
 
 /** Endpoints have upstreams unless their names begin with `made-up`. */
-function policiesOf(...sources: FilterSource[]) {
+function policiesOf(...sources: FilterProvider[]) {
   const table = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
   const balancingRules = new BalancingRules({
     affinity: [{ endpoint: 'mcp-*', mode: 'mcp' }],
@@ -28,30 +28,30 @@ function policiesOf(...sources: FilterSource[]) {
 
 test('EndpointPolicies: the policy is empty when nothing is configured', () => {
   const { policies } = policiesOf(() => undefined)
-  expect(policies.of(SHOP)).toEqual({
+  expect(policies.get(SHOP)).toEqual({
     rules: [],
     filters: [],
-    passesTls: false,
+    isTlsPassthrough: false,
     balancing: undefined,
   })
-  expect(policies.listenerRefusal(SHOP)).toBeUndefined()
+  expect(policies.checkListener(SHOP)).toBeUndefined()
 })
 
 test("EndpointPolicies: a policy reflects the endpoint's rules, listeners and TLS passthrough", () => {
   const { table, policies } = policiesOf()
   table.tlsEndpoints.add('n2', SHOP)
-  table.listeners.upserted('n2', { routeKey: WIKI, listenerId: 'a' }, '')
-  expect(policies.of(SHOP)).toMatchObject({ passesTls: true, balancing: undefined })
-  expect(policies.of(WIKI).balancing).toEqual({ affinity: undefined, routes: [] })
-  expect(policies.of(asRouteKey('mcp-a')).balancing?.affinity?.kind).toBe('mcp')
+  table.listeners.upsert('n2', { routeKey: WIKI, listenerId: 'a' }, '')
+  expect(policies.get(SHOP)).toMatchObject({ isTlsPassthrough: true, balancing: undefined })
+  expect(policies.get(WIKI).balancing).toEqual({ affinity: undefined, routes: [] })
+  expect(policies.get(asRouteKey('mcp-a')).balancing?.affinity?.kind).toBe('mcp')
 })
 
 test('EndpointPolicies: calls filter providers again only after a change', () => {
-  const source = vi.fn<FilterSource>()
+  const source = vi.fn<FilterProvider>()
   const { policies } = policiesOf(source)
   const asked = () => {
     source.mockClear()
-    for (const routeKey of [SHOP, WIKI, SHOP]) policies.of(routeKey)
+    for (const routeKey of [SHOP, WIKI, SHOP]) policies.get(routeKey)
     return source.mock.calls.flat()
   }
   expect(asked()).toEqual([SHOP, WIKI])
@@ -67,17 +67,17 @@ test('EndpointPolicies: calls filter providers again only after a change', () =>
 test('EndpointPolicies: unknown endpoints get their filters but evict no cached policy', () => {
   const filter = {}
   const { policies } = policiesOf(() => filter)
-  const ofShop = policies.of(SHOP)
-  for (let i = 0; i <= REMEMBERED_MAX; i++) policies.of(asRouteKey(`made-up-${i}`))
-  expect(policies.of(asRouteKey('made-up')).filters).toEqual([filter])
-  expect(policies.of(SHOP)).toBe(ofShop)
+  const ofShop = policies.get(SHOP)
+  for (let i = 0; i <= CACHED_POLICIES_MAX; i++) policies.get(asRouteKey(`made-up-${i}`))
+  expect(policies.get(asRouteKey('made-up')).filters).toEqual([filter])
+  expect(policies.get(SHOP)).toBe(ofShop)
 })
 
 test('EndpointPolicies: the cache size is bounded', () => {
   const { policies } = policiesOf()
-  const ofShop = policies.of(SHOP)
-  for (let i = 0; i < REMEMBERED_MAX; i++) policies.of(asRouteKey(`served-${i}`))
-  expect(policies.of(SHOP)).not.toBe(ofShop)
+  const ofShop = policies.get(SHOP)
+  for (let i = 0; i < CACHED_POLICIES_MAX; i++) policies.get(asRouteKey(`served-${i}`))
+  expect(policies.get(SHOP)).not.toBe(ofShop)
 })
 
 test('EndpointPolicies: the first filter that rejects a listener wins', () => {
@@ -85,5 +85,5 @@ test('EndpointPolicies: the first filter that rejects a listener wins', () => {
     listener: () => ({ status, error: 'no', kind: 'request' }) as const,
   })
   const { policies } = policiesOf(() => ({}), refusing(503), refusing(403))
-  expect(policies.listenerRefusal(SHOP)?.status).toBe(503)
+  expect(policies.checkListener(SHOP)?.status).toBe(503)
 })

@@ -17,7 +17,7 @@ export interface EndpointPolicy {
   /** In the order their providers were added. Empty if no feature applies to the endpoint. */
   readonly filters: readonly RequestFilter[]
   /** True for TLS passthrough: the service has the certificate and terminates TLS itself. */
-  readonly passesTls: boolean
+  readonly isTlsPassthrough: boolean
   /**
    * Undefined if any upstream may serve any request. Otherwise ListenerSelectors picks the
    * upstream.
@@ -29,17 +29,17 @@ export interface EndpointPolicy {
  * Returns a feature's filter for an endpoint. For endpoints without upstreams it is called on every
  * request, so it must be cheap and any state must live in the feature.
  */
-export type FilterSource = (routeKey: RouteKey) => RequestFilter | undefined
+export type FilterProvider = (routeKey: RouteKey) => RequestFilter | undefined
 
 export interface EndpointPoliciesOptions {
   readonly table: Pick<ClusterTable, 'tlsEndpoints' | 'listeners'>
-  readonly accessRules: Pick<AccessRules, 'of' | 'watch'>
+  readonly accessRules: Pick<AccessRules, 'get' | 'watch'>
   readonly balancingRules: BalancingRules
   /** Whether the endpoint has upstreams, here or on another node. */
   readonly isServed: (routeKey: RouteKey) => boolean
 }
 
-export const REMEMBERED_MAX = 10_000
+export const CACHED_POLICIES_MAX = 10_000
 
 /**
  * Resolves an endpoint's policy with one cached lookup. Clients can request any endpoint name, so
@@ -48,8 +48,8 @@ export const REMEMBERED_MAX = 10_000
  */
 export class EndpointPolicies {
   private readonly options: EndpointPoliciesOptions
-  private readonly sources: FilterSource[] = []
-  private readonly known = new BoundedMap<RouteKey, EndpointPolicy>(REMEMBERED_MAX)
+  private readonly filterProviders: FilterProvider[] = []
+  private readonly cache = new BoundedMap<RouteKey, EndpointPolicy>(CACHED_POLICIES_MAX)
   private readonly watchers: ((routeKey?: RouteKey) => void)[] = []
 
   constructor(options: EndpointPoliciesOptions) {
@@ -58,13 +58,13 @@ export class EndpointPolicies {
   }
 
   /** Registers a callback that runs on every call to `changed`. */
-  watch(changed: (routeKey?: RouteKey) => void): void {
-    this.watchers.push(changed)
+  watch(onChange: (routeKey?: RouteKey) => void): void {
+    this.watchers.push(onChange)
   }
 
   /** Filters run in the order in which their providers were added. */
-  add(source: FilterSource): void {
-    this.sources.push(source)
+  add(provider: FilterProvider): void {
+    this.filterProviders.push(provider)
     this.changed()
   }
 
@@ -73,13 +73,13 @@ export class EndpointPolicies {
    * are then re-evaluated.
    */
   changed(routeKey?: RouteKey): void {
-    if (routeKey === undefined) this.known.clear()
-    else this.known.delete(routeKey)
+    if (routeKey === undefined) this.cache.clear()
+    else this.cache.delete(routeKey)
     for (const changed of this.watchers) changed(routeKey)
   }
 
-  of(routeKey: RouteKey): EndpointPolicy {
-    return this.known.get(routeKey) ?? this.gather(routeKey)
+  get(routeKey: RouteKey): EndpointPolicy {
+    return this.cache.get(routeKey) ?? this.buildPolicy(routeKey)
   }
 
   /** Whether any endpoint uses TLS passthrough. */
@@ -88,25 +88,25 @@ export class EndpointPolicies {
   }
 
   /** Returns the reply of the first filter that rejects listeners for the endpoint. */
-  listenerRefusal(routeKey: RouteKey): Verdict {
+  checkListener(routeKey: RouteKey): Verdict {
     let refusal: Verdict
-    for (const filter of this.of(routeKey).filters) refusal ??= filter.listener?.()
+    for (const filter of this.get(routeKey).filters) refusal ??= filter.listener?.()
     return refusal
   }
 
-  private gather(routeKey: RouteKey): EndpointPolicy {
+  private buildPolicy(routeKey: RouteKey): EndpointPolicy {
     const { table, accessRules, balancingRules, isServed } = this.options
-    const affinity = balancingRules.affinityOf(routeKey)
-    const routes = balancingRules.routesOf(routeKey)
+    const affinity = balancingRules.getAffinity(routeKey)
+    const routes = balancingRules.getRoutes(routeKey)
     const isBalanced = affinity !== undefined || routes.length > 0 || table.listeners.has(routeKey)
     const policy = {
-      rules: accessRules.of(routeKey),
-      filters: this.sources.flatMap((source) => source(routeKey) ?? []),
-      passesTls: table.tlsEndpoints.has(routeKey),
+      rules: accessRules.get(routeKey),
+      filters: this.filterProviders.flatMap((provider) => provider(routeKey) ?? []),
+      isTlsPassthrough: table.tlsEndpoints.has(routeKey),
       balancing: isBalanced ? { affinity, routes } : undefined,
     }
     if (!isServed(routeKey)) return policy
-    this.known.set(routeKey, policy)
+    this.cache.set(routeKey, policy)
     return policy
   }
 }

@@ -1,4 +1,8 @@
-import { callerFields, callerMistakes, type CallerSettings } from '../../auth/caller-settings.ts'
+import {
+  callerFields,
+  validateCallerSettings,
+  type CallerSettings,
+} from '../../auth/caller-settings.ts'
 import { orFile } from '../../config/schema/file-fields.ts'
 import { duration } from '../../config/schema/number-fields.ts'
 import { list, section, type ConfigOf, type Diagnostic } from '../../config/schema/section.ts'
@@ -12,10 +16,13 @@ const NOT_SECURE = 'must begin with https://; only localhost may use http://'
 const providerFields = {
   issuer: url({
     ifEmpty: 'deliberate',
-    check: (issuer) => urlMistake('issuer', issuer),
+    check: (issuer) => validateUrl('issuer', issuer),
     help: 'Issuer URL of the OIDC provider, exactly as it appears in the iss claim of its tokens.',
   }),
-  clientId: text({ ifEmpty: 'deliberate', help: 'OAuth client id that the provider assigned to Piko.' }),
+  clientId: text({
+    ifEmpty: 'deliberate',
+    help: 'OAuth client id that the provider assigned to Piko.',
+  }),
   ...orFile(
     'clientSecret',
     secret({
@@ -27,7 +34,8 @@ const providerFields = {
   scopes: list({
     ifEmpty: 'harmless',
     default: ['openid', 'email', 'profile'],
-    help: 'Scopes to request at login. Some providers include groups only if the groups scope is ' +
+    help:
+      'Scopes to request at login. Some providers include groups only if the groups scope is ' +
       'requested.',
   }),
   idleTimeoutMs: duration({
@@ -49,17 +57,17 @@ export const proxyLoginSection = section(
   {
     url: url({
       ifEmpty: 'harmless',
-      check: (written) => urlMistake('url', written) ?? pathMistake(written),
+      check: (value) => validateUrl('url', value) ?? validateNoPath(value),
       help:
         'URL of a dedicated login host that points to the proxy ports. Register it, followed ' +
-          'by /_piko/callback, as the redirect URI at the provider. Defaults to ' +
-          'proxy.public_url with the asterisk replaced by piko-login.',
+        'by /_piko/callback, as the redirect URI at the provider. Defaults to ' +
+        'proxy.public_url with the asterisk replaced by piko-login.',
     }),
     ...providerFields,
   },
   {
     help: 'The OIDC provider for access rules that allow login or oauth. login requires client_id.',
-    check: (login) => providerMistakes(login),
+    check: (login) => validateProvider(login),
   },
 )
 
@@ -68,10 +76,10 @@ export const adminLoginSection = section(
   {
     url: url({
       ifEmpty: 'harmless',
-      check: (written) => urlMistake('url', written),
+      check: (value) => validateUrl('url', value),
       help:
         'URL at which browsers reach the admin ports. Register it, followed by ' +
-          '/_piko/callback, as the redirect URI at the provider.',
+        '/_piko/callback, as the redirect URI at the provider.',
     }),
     ...providerFields,
     read: claimList(
@@ -85,7 +93,7 @@ export const adminLoginSection = section(
     ifEmpty: 'deliberate',
     help: 'OIDC login for the dashboard. API clients then need an admin.auth token.',
     *check(login) {
-      yield* providerMistakes(login)
+      yield* validateProvider(login)
       const { issuer, clientId, read, write } = login
       const hasUsers = read.length + write.length > 0
       if (issuer === '' && clientId === '' && (hasUsers || login.url !== '')) yield 'missing issuer'
@@ -116,7 +124,7 @@ export function hasLogin({ clientId }: Pick<LoginConfig, 'clientId'>): boolean {
 /**
  * Returns the origin of the OIDC redirect URI, or undefined if the settings do not determine one.
  */
-export function callbackOrigin({ login, publicUrl }: ProxyLoginSettings): string | undefined {
+export function getCallbackOrigin({ login, publicUrl }: ProxyLoginSettings): string | undefined {
   if (login.url !== '') return new URL(login.url).origin
   if (publicUrl === '') return undefined
   const { protocol, host } = new URL(publicUrl)
@@ -124,7 +132,7 @@ export function callbackOrigin({ login, publicUrl }: ProxyLoginSettings): string
 }
 
 /** Validates the login settings against the node's other settings. */
-export function* loginMistakes(config: {
+export function* validateLogins(config: {
   readonly cluster: { readonly secret: { readonly isSet: boolean } }
   readonly proxy: ProxyLoginSettings
   readonly admin: { readonly login: LoginConfig }
@@ -134,20 +142,20 @@ export function* loginMistakes(config: {
     const remedy = 'set the same secret on all nodes, e.g. from openssl rand -hex 32'
     yield { at, text: `${at}.login needs cluster.secret, which encrypts the sessions: ${remedy}` }
   }
-  const mistake = proxyLoginMistake(config.proxy)
-  if (mistake !== undefined) yield { at: 'proxy', text: mistake }
+  const error = validateProxyLogin(config.proxy)
+  if (error !== undefined) yield { at: 'proxy', text: error }
 }
 
-function proxyLoginMistake(proxy: ProxyLoginSettings): string | undefined {
-  const resource = proxy.access.find(({ allow }) => allow.includes('oauth'))
-  if (resource !== undefined && proxy.login.issuer === '') {
-    return `the rule for ${resource.endpoint} allows oauth, which needs proxy.login.issuer`
+function validateProxyLogin(proxy: ProxyLoginSettings): string | undefined {
+  const oauthRule = proxy.access.find(({ allow }) => allow.includes('oauth'))
+  if (oauthRule !== undefined && proxy.login.issuer === '') {
+    return `the rule for ${oauthRule.endpoint} allows oauth, which needs proxy.login.issuer`
   }
   if (!hasLogin(proxy.login)) {
     const rule = proxy.access.find(({ allow }) => allow.includes('login'))
     return rule && `the rule for ${rule.endpoint} allows login, which needs proxy.login.client_id`
   }
-  const origin = callbackOrigin(proxy)
+  const origin = getCallbackOrigin(proxy)
   if (origin === undefined) {
     return 'proxy.login needs url, or a proxy.public_url such as https://*.piko.example.com'
   }
@@ -160,26 +168,26 @@ function proxyLoginMistake(proxy: ProxyLoginSettings): string | undefined {
   return isShared ? 'proxy.login.url must use a different host than public_url' : undefined
 }
 
-function* providerMistakes(
+function* validateProvider(
   login: CallerSettings & {
     readonly issuer: string
     readonly clientId: string
     readonly clientSecret: { readonly isSet: boolean }
   },
 ): Generator<Diagnostic> {
-  yield* callerMistakes(login)
+  yield* validateCallerSettings(login)
   if (hasLogin(login) && login.issuer === '') yield 'missing issuer'
   if (!hasLogin(login) && login.clientSecret.isSet) yield 'client secret without a client id'
 }
 
-function urlMistake(name: string, written: string): string | undefined {
-  if (written === '') return undefined
-  if (/[*?#@]/.test(written)) return `${name} must not contain *, ?, # or @`
-  return isSecureUrl(new URL(written)) ? undefined : `${name} ${NOT_SECURE}`
+function validateUrl(name: string, value: string): string | undefined {
+  if (value === '') return undefined
+  if (/[*?#@]/.test(value)) return `${name} must not contain *, ?, # or @`
+  return isSecureUrl(new URL(value)) ? undefined : `${name} ${NOT_SECURE}`
 }
 
-function pathMistake(written: string): string | undefined {
-  const hasPath = written !== '' && new URL(written).pathname !== '/'
+function validateNoPath(value: string): string | undefined {
+  const hasPath = value !== '' && new URL(value).pathname !== '/'
   return hasPath ? 'url must not have a path: Piko adds /_piko/callback' : undefined
 }
 

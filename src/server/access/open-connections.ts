@@ -7,7 +7,7 @@ import type { LocalReply } from '../../net/http/local-reply.ts'
 import type { Ticking } from '../../net/loop/coarse-timer.ts'
 import { SlotSet, type Slotted } from '../../net/loop/slot-set.ts'
 import { callerName } from '../edge/edge-request.ts'
-import { shownName } from '../tenants/route-key.ts'
+import { displayName } from '../tenants/route-key.ts'
 import type { AccessCheck } from './access-check.ts'
 import type { AccessControl } from './access-control.ts'
 
@@ -16,59 +16,61 @@ const KINDS = ['request', 'websocket', 'tcp', 'tls'] as const
 export type ConnectionKind = (typeof KINDS)[number]
 
 /** The exchange that carries an admitted request or connection. */
-export interface Endable {
+export interface AbortableExchange {
   readonly requestBytes: number
   readonly responseBytes: number
   /**
    * Aborts the exchange in a way that the client cannot mistake for a complete response. Returns
    * false if the caller must retry in a second.
    */
-  cut(why: LocalReply): boolean
+  cut(reason: LocalReply): boolean
 }
 
 /** A request, upgrade, TCP or TLS connection, tracked from admission until it closes. */
 export class OpenConnection implements Slotted {
   readonly check: AccessCheck
   readonly kind: ConnectionKind
-  readonly exchange: () => Endable
+  readonly exchange: () => AbortableExchange
   /** True if something has changed since the connection was last evaluated. */
   isStale = false
   slot = 0
   private byteCount = -1
   private usedAtMs = 0
 
-  constructor(check: AccessCheck, kind: ConnectionKind, exchange: () => Endable) {
+  constructor(check: AccessCheck, kind: ConnectionKind, exchange: () => AbortableExchange) {
     this.exchange = exchange
     this.check = check
     this.kind = kind
   }
 
   /** Drops expired proofs. Traffic in either direction counts as activity for idle timeouts. */
-  dropEndedProofs(nowMs: number): void {
+  dropExpiredProofs(nowMs: number): void {
     const { check } = this
-    if (!check.proofs.some(({ endsAtMs }) => endsAtMs)) return
+    if (!check.proofs.some(({ expiresAtMs }) => expiresAtMs)) return
     const { requestBytes, responseBytes } = this.exchange()
     const byteCount = requestBytes + responseBytes
     if (byteCount !== this.byteCount) this.usedAtMs = nowMs
     this.byteCount = byteCount
-    const left = check.proofs.filter(({ endsAtMs }) => !endsAtMs || nowMs < endsAtMs(this.usedAtMs))
-    if (left.length === check.proofs.length) return
-    check.proofs = left
+    const validProofs = check.proofs.filter(
+      ({ expiresAtMs }) => !expiresAtMs || nowMs < expiresAtMs(this.usedAtMs),
+    )
+    if (validProofs.length === check.proofs.length) return
+    check.proofs = validProofs
     this.isStale = true
   }
 }
 
 export interface OpenConnectionsOptions {
-  readonly access: Pick<AccessControl, 'review'>
+  readonly access: Pick<AccessControl, 'reevaluate'>
   readonly logger: Logger
   readonly metrics: Metrics
 }
 
 /** If more endpoints than this change within a second, all connections are re-evaluated. */
-const CHANGED_MAX = 10_000
+const CHANGED_ENDPOINTS_MAX = 10_000
 
 /** The maximum number of log lines per pass. The metric still counts every closed connection. */
-const LOGGED_MAX = 20
+const LOG_LINES_MAX = 20
 
 /**
  * Tracks the open requests and connections on this process's proxy port. Once a second, those
@@ -78,21 +80,21 @@ const LOGGED_MAX = 20
 export class OpenConnections implements Ticking {
   private readonly options: OpenConnectionsOptions
   private readonly open = new SlotSet<OpenConnection>()
-  private readonly endedCounts: Family<Counter>
+  private readonly closedCounters: Family<Counter>
   private readonly changedEndpoints = new Set<RouteKey>()
   private hasAllChanged = false
 
   constructor(options: OpenConnectionsOptions) {
     this.options = options
-    this.endedCounts = options.metrics.counterFamily(
+    this.closedCounters = options.metrics.counterFamily(
       'piko_proxy_access_ended_total',
       'Open connections and in-flight responses closed because they lost access, by kind.',
       ['kind'],
     )
-    for (const kind of KINDS) this.endedCounts.with(kind)
+    for (const kind of KINDS) this.closedCounters.with(kind)
   }
 
-  add(check: AccessCheck, kind: ConnectionKind, exchange: () => Endable): OpenConnection {
+  add(check: AccessCheck, kind: ConnectionKind, exchange: () => AbortableExchange): OpenConnection {
     const connection = new OpenConnection(check, kind, exchange)
     this.open.add(connection)
     return connection
@@ -106,45 +108,47 @@ export class OpenConnections implements Ticking {
    * Marks an endpoint's connections for re-evaluation, or all connections if `routeKey` is omitted.
    */
   changed(routeKey?: RouteKey): void {
-    if (routeKey !== undefined && this.changedEndpoints.size < CHANGED_MAX) {
+    if (routeKey !== undefined && this.changedEndpoints.size < CHANGED_ENDPOINTS_MAX) {
       this.changedEndpoints.add(routeKey)
     } else this.hasAllChanged = true
   }
 
   tick(): void {
-    this.review()
+    this.reevaluate()
   }
 
   /**
    * Re-evaluates connections now instead of at the next tick. Returns the connections it closed.
    */
-  review(): readonly OpenConnection[] {
+  reevaluate(): readonly OpenConnection[] {
     const { changedEndpoints, hasAllChanged } = this
     const nowMs = Date.now()
-    const members = this.open.members()
-    for (const connection of members) {
+    const connections = this.open.members()
+    for (const connection of connections) {
       connection.isStale ||= hasAllChanged || changedEndpoints.has(connection.check.routeKey)
-      connection.dropEndedProofs(nowMs)
+      connection.dropExpiredProofs(nowMs)
     }
     changedEndpoints.clear()
     this.hasAllChanged = false
-    const ended: OpenConnection[] = []
-    for (const connection of members) {
-      const reply = connection.isStale ? this.options.access.review(connection.check) : undefined
+    const closed: OpenConnection[] = []
+    for (const connection of connections) {
+      const reply = connection.isStale
+        ? this.options.access.reevaluate(connection.check)
+        : undefined
       connection.isStale = reply !== undefined
       if (reply === undefined || !connection.exchange().cut(reply)) continue
       this.open.remove(connection)
-      this.endedCounts.with(connection.kind).inc()
-      if (ended.push(connection) <= LOGGED_MAX) this.log(connection, reply)
+      this.closedCounters.with(connection.kind).inc()
+      if (closed.push(connection) <= LOG_LINES_MAX) this.log(connection, reply)
     }
-    return ended
+    return closed
   }
 
   private log({ check, kind }: OpenConnection, { error, detail }: LocalReply): void {
     const { routeKey, clientAddress, request } = check
     const caller = callerName(request)
     this.options.logger.info('ended a connection that has lost its access', {
-      'endpoint-id': shownName(routeKey),
+      'endpoint-id': displayName(routeKey),
       kind,
       'client-ip': clientAddress,
       ...(caller !== undefined && { caller }),

@@ -2,9 +2,9 @@ import type { Diagnostic } from '../../config/schema/section.ts'
 import { requestError } from '../../net/http/local-reply.ts'
 import { HostDirectory, type PathTarget } from '../hosts/host-directory.ts'
 import type { HostRule } from '../hosts/host-settings.ts'
-import { routeKeyOf } from '../tenants/route-key.ts'
+import { toRouteKey } from '../tenants/route-key.ts'
 import { AccessRules } from './rules/access-rules.ts'
-import { hasPath } from './rules/rule-choice.ts'
+import { hasPath } from './rules/rule-selection.ts'
 import type { AccessRule } from './rules/settings.ts'
 
 export const PUBLIC_NEIGHBOUR = requestError(
@@ -12,8 +12,8 @@ export const PUBLIC_NEIGHBOUR = requestError(
   'sessions are refused beside a public endpoint of this host: see share_origin',
 )
 
-export interface Neighbourhood {
-  readonly rulesOf: (endpointId: string) => readonly AccessRule[]
+export interface NeighbourLookup {
+  readonly getRules: (endpointId: string) => readonly AccessRule[]
   /** Whether `proxy.auth` allows unauthenticated requests. */
   readonly isOpen: boolean
 }
@@ -23,24 +23,24 @@ export interface Neighbourhood {
  * browser, all endpoints of a path-routed host are one origin, so scripts from any of them can use
  * the sessions of all.
  */
-export function publicNeighbour(
+export function findPublicNeighbour(
   paths: readonly PathTarget[],
   endpointId: string,
-  { rulesOf, isOpen }: Neighbourhood,
+  { getRules, isOpen }: NeighbourLookup,
 ): PathTarget | undefined {
-  return paths.find((other) => {
-    const id = other.endpointId
-    const isSame = other.hasLabel
+  return paths.find((neighbour) => {
+    const id = neighbour.endpointId
+    const isSame = neighbour.hasLabel
       ? id.toLowerCase() === endpointId.toLowerCase()
       : id === endpointId
-    if (isSame || other.sharesOrigin) return false
-    const rules = rulesOf(id)
+    if (isSame || neighbour.sharesOrigin) return false
+    const rules = getRules(id)
     return rules.some(({ allow }) => allow.includes('public')) || (isOpen && rules.every(hasPath))
   })
 }
 
 /** Reports hosts on which the configured rules would cause every login session to be rejected. */
-export function* sharedOriginMistakes(
+export function* validateSharedOrigins(
   { hosts, access }: { hosts: readonly HostRule[]; access: readonly AccessRule[] },
   { isOpen, hasNamespaces }: { isOpen: boolean; hasNamespaces: boolean },
 ): Generator<Diagnostic> {
@@ -48,15 +48,15 @@ export function* sharedOriginMistakes(
   const rules = new AccessRules(access)
   for (const host of new Set(hosts.map((rule) => rule.host))) {
     const { paths = [], tenantId = '' } = directory.findConfigured(host) ?? {}
-    const rulesOf = (id: string): readonly AccessRule[] =>
-      rules.of(routeKeyOf(hasNamespaces ? tenantId : '', id))
+    const getRules = (id: string): readonly AccessRule[] =>
+      rules.get(toRouteKey(hasNamespaces ? tenantId : '', id))
     for (const { endpointId } of paths) {
-      if (!rulesOf(endpointId).some(({ allow }) => allow.includes('login'))) continue
-      const other = publicNeighbour(paths, endpointId, { rulesOf, isOpen })?.endpointId
-      if (other === undefined) continue
+      if (!getRules(endpointId).some(({ allow }) => allow.includes('login'))) continue
+      const neighbour = findPublicNeighbour(paths, endpointId, { getRules, isOpen })?.endpointId
+      if (neighbour === undefined) continue
       const text =
-        `hosts: on ${host}, pages of the public endpoint ${other} could use the login ` +
-          `sessions of ${endpointId}; move it to its own host, or set share_origin in its rule`
+        `hosts: on ${host}, pages of the public endpoint ${neighbour} could use the login ` +
+        `sessions of ${endpointId}; move it to its own host, or set share_origin in its rule`
       yield { at: 'proxy', text }
     }
   }

@@ -1,4 +1,4 @@
-import type { Fields } from '../../http/fields.ts'
+import type { RawHeaders } from '../../http/headers.ts'
 import type { AccessRequest, Verdict } from './access-request.ts'
 
 /** Hooks through which a feature filters an endpoint's traffic, regardless of the caller. */
@@ -9,11 +9,11 @@ export interface RequestFilter {
    * after its provider has returned a different filter, so it must be synchronous and must not
    * count requests.
    */
-  request?(asked: AccessRequest): Verdict
+  request?(access: AccessRequest): Verdict
   /** Removes headers that must not reach the service from an admitted request. */
-  hide?(fields: Readonly<Fields>): Readonly<Fields>
+  stripHeaders?(headers: Readonly<RawHeaders>): Readonly<RawHeaders>
   /** Rewrites the service's response headers. Not called for TCP or TLS connections. */
-  response?(fields: Fields, status: number, asked: AccessRequest): Fields
+  response?(headers: RawHeaders, status: number, access: AccessRequest): RawHeaders
   /** Runs when a listener registers for the endpoint or renews its token. */
   listener?(): Verdict
 }

@@ -1,22 +1,31 @@
-import { type Fields, withoutField } from '../../http/fields.ts'
-import { PATH_FIELDS } from '../../http/request-path.ts'
+import { type RawHeaders, withoutHeader } from '../../http/headers.ts'
+import { PATH_OVERRIDE_HEADERS } from '../../http/request-path.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { AccessCheck } from './access-check.ts'
-import { callerFields, withoutNamed, withoutReserved } from './caller-fields.ts'
-import { grantOf, isInAuthorization } from './port-token.ts'
+import {
+  buildCallerHeaders,
+  withoutNamedHeaders,
+  withoutReservedHeaders,
+} from './caller-headers.ts'
+import { getGrant, hasPikoTokenInAuthorization } from './proxy-token-auth.ts'
 
 /**
  * Builds the request that is forwarded to the service. Removes Piko's credentials and the headers
  * that clients may not set, and adds the caller's identity headers.
  */
-export function serviceRequest(check: AccessCheck): EdgeRequest {
+export function buildServiceRequest(check: AccessCheck): EdgeRequest {
   const { request, policy, token, tenantId, caller, proofs } = check
-  const fields = clientFields(check)
-  if (fields === request.fields && token === undefined && tenantId === '' && proofs.length === 0) {
+  const headers = sanitizeClientHeaders(check)
+  if (
+    headers === request.headers &&
+    token === undefined &&
+    tenantId === '' &&
+    proofs.length === 0
+  ) {
     return request
   }
-  const passed = proofs.find(({ serviceFields }) => serviceFields)?.serviceFields
-  const named = policy.rules.length === 0 ? undefined : callerFields(caller)
+  const methodHeaders = proofs.find(({ serviceHeaders }) => serviceHeaders)?.serviceHeaders
+  const callerHeaders = policy.rules.length === 0 ? undefined : buildCallerHeaders(caller)
   // Copy each property explicitly: a spread that adds properties costs more than the rest of rule
   // evaluation.
   return {
@@ -28,35 +37,37 @@ export function serviceRequest(check: AccessCheck): EdgeRequest {
     isNamedByHost: request.isNamedByHost,
     isTcp: request.isTcp,
     body: request.body,
-    fields,
+    headers,
     lines: request.lines,
     requestId: request.requestId,
     tenantId: tenantId === '' ? undefined : tenantId,
-    grant: grantOf(check),
+    grant: getGrant(check),
     caller,
-    vouched: passed === undefined ? named : [...passed, ...(named ?? [])],
+    addedHeaders:
+      methodHeaders === undefined ? callerHeaders : [...methodHeaders, ...(callerHeaders ?? [])],
   } satisfies Record<keyof EdgeRequest, unknown>
 }
 
-function clientFields(check: AccessCheck): Readonly<Fields> {
+function sanitizeClientHeaders(check: AccessCheck): Readonly<RawHeaders> {
   const { request, policy } = check
-  let { fields } = request
-  for (const { fields: left } of check.proofs) {
-    if (left !== undefined) fields = fields === request.fields ? left : inBoth(fields, left)
+  let { headers } = request
+  for (const { headers: remaining } of check.proofs) {
+    if (remaining !== undefined)
+      headers = headers === request.headers ? remaining : intersectHeaders(headers, remaining)
   }
-  if (policy.rules.length > 0) fields = withoutReserved(fields, policy.rules)
-  if (check.mount !== undefined) fields = withoutNamed(fields, PATH_FIELDS)
+  if (policy.rules.length > 0) headers = withoutReservedHeaders(headers, policy.rules)
+  if (check.mount !== undefined) headers = withoutNamedHeaders(headers, PATH_OVERRIDE_HEADERS)
   // buildForwardedHead removes the other header that can carry the token.
-  if (isInAuthorization(check)) fields = withoutField(fields, 'authorization')
-  for (const filter of policy.filters) fields = filter.hide?.(fields) ?? fields
-  return fields
+  if (hasPikoTokenInAuthorization(check)) headers = withoutHeader(headers, 'authorization')
+  for (const filter of policy.filters) headers = filter.stripHeaders?.(headers) ?? headers
+  return headers
 }
 
 /**
  * Keeps the headers of `first` whose names are also in `second`, that is, those that neither access
  * method removed.
  */
-function inBoth(one: Readonly<Fields>, other: Readonly<Fields>): Fields {
-  const names = new Set(other.filter((_, i) => i % 2 === 0))
-  return one.filter((_, i) => names.has(one[i - (i % 2)] as string))
+function intersectHeaders(first: Readonly<RawHeaders>, second: Readonly<RawHeaders>): RawHeaders {
+  const names = new Set(second.filter((_, i) => i % 2 === 0))
+  return first.filter((_, i) => names.has(first[i - (i % 2)] as string))
 }

@@ -1,4 +1,4 @@
-import { type Fields, fieldValue } from '../../http/fields.ts'
+import { type RawHeaders, headerValue } from '../../http/headers.ts'
 import { browserPage } from '../../net/http/browser-page.ts'
 import { localReply, type LocalReply } from '../../net/http/local-reply.ts'
 
@@ -15,7 +15,7 @@ import { localReply, type LocalReply } from '../../net/http/local-reply.ts'
  * Browsers also check for updates in the background, when the app's worker must keep receiving push
  * messages.
  */
-const standInScript = (prefix: string): string =>
+const buildPlaceholderScript = (prefix: string): string =>
   `// Piko: this replaces the app's service worker until you have signed in.
 const visible = async () =>
   (await clients.matchAll({ type: 'window', includeUncontrolled: true })).filter(
@@ -40,7 +40,7 @@ addEventListener('activate', (event) => {
 `
 
 /** Serves the placeholder worker. `prefix` is the app's path prefix on a path-routed host. */
-export function standInWorker(prefix: string): LocalReply {
+export function placeholderWorkerReply(prefix: string): LocalReply {
   return {
     ...localReply(
       200,
@@ -50,14 +50,14 @@ export function standInWorker(prefix: string): LocalReply {
         // The app's worker may be registered with a scope broader than its script's directory.
         'Service-Worker-Allowed': '/',
       },
-      standInScript(prefix),
+      buildPlaceholderScript(prefix),
     ),
     error: 'login required',
   }
 }
 
-export function asksForWorker(method: string, fields: Readonly<Fields>): boolean {
-  return method === 'GET' && fieldValue(fields, 'service-worker') === 'script'
+export function isWorkerScriptRequest(method: string, headers: Readonly<RawHeaders>): boolean {
+  return method === 'GET' && headerValue(headers, 'service-worker') === 'script'
 }
 
 /**
@@ -65,10 +65,10 @@ export function asksForWorker(method: string, fields: Readonly<Fields>): boolean
  * A worker that loads pages with `fetch(url)` would follow the redirect itself, and the browser
  * would show a network error.
  */
-export function pastWorker(reply: LocalReply, fields: Readonly<Fields>): LocalReply {
-  const { Location: href, ...others } = reply.fields ?? {}
-  if (typeof href !== 'string' || fieldValue(fields, 'sec-fetch-mode') !== 'cors') return reply
+export function toWorkerSafeRedirect(reply: LocalReply, headers: Readonly<RawHeaders>): LocalReply {
+  const { Location: href, ...otherHeaders } = reply.headers ?? {}
+  if (typeof href !== 'string' || headerValue(headers, 'sec-fetch-mode') !== 'cors') return reply
   const link = { href, text: 'Continue' }
   const page = browserPage({ status: 200, title: 'Signing in', text: 'One moment, please.', link })
-  return { ...page, fields: { ...others, ...page.fields, Refresh: `0; url=${href}` } }
+  return { ...page, headers: { ...otherHeaders, ...page.headers, Refresh: `0; url=${href}` } }
 }

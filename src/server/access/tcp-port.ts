@@ -1,5 +1,5 @@
 import { type LocalReply, requestError } from '../../net/http/local-reply.ts'
-import { NetworkSet } from '../../net/limits/network-set.ts'
+import { CidrSet } from '../../net/limits/cidr-set.ts'
 import type { AccessRequest, Verdict } from './access-request.ts'
 import type { AccessRule } from './rules/settings.ts'
 
@@ -22,21 +22,21 @@ export interface TcpPort {
  */
 export type PortLookup = () => TcpPort | undefined
 
-const ENDED = requestError(403, 'the port is closed')
-const OTHER_NETWORK = requestError(403, 'the port takes no connections from this address')
+const PORT_CLOSED = requestError(403, 'the port is closed')
+const ADDRESS_NOT_ALLOWED = requestError(403, 'the port takes no connections from this address')
 const NEEDS_CLAIMS = requestError(403, 'the rule asks for claims, which no client of a port has')
 const MAY_BE_HTTP = requestError(
   403,
   'the rule names callers to a web server, so a port leads only to a connected TCP or TLS agent',
 )
 
-const networkSets = new WeakMap<TcpPort, NetworkSet>()
+const networkSets = new WeakMap<TcpPort, CidrSet>()
 
 /**
  * Whether the port is public or has an IP allowlist, either of which replaces a token. Clients of
  * any other port are treated as unauthenticated.
  */
-export function namesClients({ isPublic, networks }: TcpPort): boolean {
+export function authorizesClients({ isPublic, networks }: TcpPort): boolean {
   return isPublic || networks.length > 0
 }
 
@@ -44,14 +44,14 @@ export function namesClients({ isPublic, networks }: TcpPort): boolean {
  * Rejects the connection unless the port still forwards to the requested endpoint and allows the
  * client IP.
  */
-export function portRefusal(port: TcpPort | undefined, asked: AccessRequest): Verdict {
-  const { request, tenantId, clientAddress, isDoubtful } = asked
-  if (port === undefined || port.endpointId !== request.endpointId) return ENDED
-  if (port.tenantId !== tenantId) return ENDED
+export function checkPortAccess(port: TcpPort | undefined, access: AccessRequest): Verdict {
+  const { request, tenantId, clientAddress, isAddressUnverified } = access
+  if (port === undefined || port.endpointId !== request.endpointId) return PORT_CLOSED
+  if (port.tenantId !== tenantId) return PORT_CLOSED
   if (port.networks.length === 0) return undefined
   let networks = networkSets.get(port)
-  if (networks === undefined) networkSets.set(port, (networks = new NetworkSet(port.networks)))
-  return !isDoubtful && networks.includes(clientAddress) ? undefined : OTHER_NETWORK
+  if (networks === undefined) networkSets.set(port, (networks = new CidrSet(port.networks)))
+  return !isAddressUnverified && networks.includes(clientAddress) ? undefined : ADDRESS_NOT_ALLOWED
 }
 
 /**
@@ -59,7 +59,10 @@ export function portRefusal(port: TcpPort | undefined, asked: AccessRequest): Ve
  * be a web server: under such a rule the server trusts the identity headers, which a raw TCP client
  * could forge.
  */
-export function standInRefusal(rule: AccessRule, mayBeHttp: boolean): LocalReply | undefined {
+export function checkPortReplacesToken(
+  rule: AccessRule,
+  mayBeHttp: boolean,
+): LocalReply | undefined {
   if (rule.claims.length > 0) return NEEDS_CLAIMS
   return mayBeHttp ? MAY_BE_HTTP : undefined
 }

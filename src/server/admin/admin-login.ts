@@ -21,9 +21,9 @@ export interface LoginDocument {
 }
 
 /** The result of authorizing a request by its login session. */
-export interface LoggedIn {
+export interface AdminSession {
   readonly identity: Identity
-  readonly responseFields: Readonly<Record<string, string>>
+  readonly responseHeaders: Readonly<Record<string, string>>
   /**
    * Returns whether the session has ended. A response that is still streaming counts as session
    * activity.
@@ -34,8 +34,8 @@ export interface LoggedIn {
 /** Browser login for the admin port, provided by a feature as an alternative to tokens. */
 export interface AdminLogin {
   /** Serves the login flow's own routes. Returns undefined for any other path. */
-  ownPath(request: LocalRequest, url: URL): LocalReply | Promise<LocalReply> | undefined
+  serveLoginPath(request: LocalRequest, url: URL): LocalReply | Promise<LocalReply> | undefined
   /** Authorizes a request by its session. Returns undefined if the request has no session. */
-  admit(request: LocalRequest, scope: AdminScope): LoggedIn | LocalReply | undefined
+  admit(request: LocalRequest, scope: AdminScope): AdminSession | LocalReply | undefined
   describe(request: LocalRequest): LoginDocument
 }

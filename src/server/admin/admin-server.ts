@@ -1,10 +1,10 @@
 import type { Server, Socket } from 'node:net'
-import { FOR_NODE_FIELD, TOKEN_FIELD } from '../../protocol/header-fields.ts'
+import { FOR_NODE_HEADER, TOKEN_HEADER } from '../../protocol/piko-headers.ts'
 import type { AdminGate } from '../../auth/admin-gate.ts'
 import { findCredentials } from '../../auth/credentials.ts'
 import { DENIALS } from '../../auth/denial.ts'
 import type { Identity } from '../../auth/port-gate.ts'
-import { fieldValue } from '../../http/fields.ts'
+import { headerValue } from '../../http/headers.ts'
 import type { Logger } from '../../log/logger.ts'
 import { probeReply } from '../../metrics/metrics-server.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
@@ -13,8 +13,8 @@ import { LocalServer, type ConnectionGuard } from '../../net/edge/local-server.t
 import type { PortSecurity } from '../../net/edge/socket-server.ts'
 import { jsonReply, localReply, requestError, ERROR_REPLIES } from '../../net/http/local-reply.ts'
 import { wrongPortResponse } from '../../net/http/port-routes.ts'
-import { PAGES_PATH, TO_PAGES, type StaticPages } from '../../net/http/static-pages.ts'
-import type { Introduction } from '../../net/limits/connection-limits.ts'
+import { PAGES_PATH, REDIRECT_TO_UI, type StaticPages } from '../../net/http/static-pages.ts'
+import type { ClientResolver } from '../../net/limits/connection-limits.ts'
 import { sendRequest } from '../../net/outbound/http-request.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
 import type { ClientTls } from '../../net/tls/client-tls.ts'
@@ -24,8 +24,8 @@ import type { HostPort } from '../../std/host-port.ts'
 import { SIGN_IN_PATH, type AdminLogin, type SignInDocument } from './admin-login.ts'
 import { Api } from './api/api.ts'
 import type { BoundOperation } from './api/operation.ts'
-import { balancerHeaders, type Balancers } from './balancer-headers.ts'
-import { statusJson, statusPage, type StatusSource } from './status-source.ts'
+import { optionalProxyProtocol, type LoadBalancerSettings } from './optional-proxy-protocol.ts'
+import { serializeStatus, getStatusPage, type StatusSource } from './status-source.ts'
 
 export interface AdminServerOptions {
   readonly nodeId: string
@@ -41,7 +41,7 @@ export interface AdminServerOptions {
   /** If set, the port always requires authentication, even if the gate has no keys. */
   readonly login?: AdminLogin | undefined
   /** Returns whether a Host header value is an allowed host name for this port. */
-  readonly isOwnHost: (host: string) => boolean
+  readonly isAllowedHost: (host: string) => boolean
   /** Whether the port is bound to a loopback address. */
   readonly isLoopbackPort: boolean
   /** Whether the node receives no gossip although its peers are alive, which makes it not ready. */
@@ -51,17 +51,17 @@ export interface AdminServerOptions {
   /** The dashboard's static files, or undefined if the dashboard is disabled. */
   readonly dashboard: StaticPages | undefined
   /** Enforces the port's connection limits. */
-  readonly guard: Guard
+  readonly guard: AdminPortGuard
   /** Returns the proxy port's current load balancer settings. */
-  readonly balancers: () => Balancers
+  readonly balancers: () => LoadBalancerSettings
 }
 
-interface Guard extends ConnectionGuard {
-  attach(server: Server, silenceMs: () => number, introduce?: Introduction): void
+interface AdminPortGuard extends ConnectionGuard {
+  attach(server: Server, silenceMs: () => number, resolveClient?: ClientResolver): void
   /**
    * Closes the connection if its client IP has sent too many bad tokens. Returns true if it did.
    */
-  cutsOff(socket: Socket, reply: object): boolean
+  closeIfBadTokenFlood(socket: Socket, reply: object): boolean
 }
 
 const NOT_FOUND = localReply(404)
@@ -70,13 +70,13 @@ const MISDIRECTED = requestError(421, 'the request is for another node')
 const LOGIN_REQUIRED = requestError(401, 'login required; tokens need admin.auth')
 
 /** Timeout for reading the request head, and separately the body. */
-const REQUEST_MS = 10_000
+const REQUEST_TIMEOUT_MS = 10_000
 
 /** Maximum number of characters of a rejected host name to echo in the response. */
-const HOST_SHOWN_MAX = 100
+const ECHOED_HOST_LENGTH_MAX = 100
 
 /** Placeholder base for parsing a request path as a URL. */
-const BASE = 'http://admin'
+const BASE_URL = 'http://admin'
 
 /**
  * The admin port's HTTP server. Serves health and readiness probes, metrics, status pages, the API
@@ -90,28 +90,34 @@ export class AdminServer {
   private readonly api: Api
   private readonly server: LocalServer
   /** Paths served without authentication. */
-  private readonly openPaths: ReadonlySet<string>
+  private readonly publicPaths: ReadonlySet<string>
   private state: 'starting' | 'ready' | 'draining' = 'starting'
 
   constructor(options: AdminServerOptions) {
     const { operations, metrics, isLoopbackPort, logger, security, guard } = options
     this.options = options
-    this.openPaths = new Set(['/health', '/ready', ...(options.openMetrics ? ['/metrics'] : [])])
+    this.publicPaths = new Set(['/health', '/ready', ...(options.openMetrics ? ['/metrics'] : [])])
     this.api = new Api({ operations, rules: { isOpen: this.isOpen, isLoopbackPort }, logger })
     this.server = new LocalServer({
       name: 'admin',
-      timeoutMs: REQUEST_MS,
+      timeoutMs: REQUEST_TIMEOUT_MS,
       security,
       guard: {
         attach: (server, silenceMs) =>
-          guard.attach(server, silenceMs, balancerHeaders(options.balancers, REQUEST_MS)),
-        shareOf: guard.shareOf,
+          guard.attach(
+            server,
+            silenceMs,
+            optionalProxyProtocol(options.balancers, REQUEST_TIMEOUT_MS),
+          ),
+        getQuota: guard.getQuota,
         close: () => guard.close(),
       },
       handler: { respond: async (request) => this.respond(request) },
     })
-    metrics.gauge('piko_node_ready', '1 if the node is ready to accept requests, otherwise 0.', () =>
-      Number(this.isReady),
+    metrics.gauge(
+      'piko_node_ready',
+      '1 if the node is ready to accept requests, otherwise 0.',
+      () => Number(this.isReady),
     )
     metrics.gauge('piko_node_draining', '1 if the node is draining, otherwise 0.', () =>
       Number(this.state === 'draining'),
@@ -123,12 +129,12 @@ export class AdminServer {
   }
 
   /** Marks the node as ready, so that load balancers start sending it requests. */
-  ready(): void {
+  markReady(): void {
     this.state = 'ready'
   }
 
   /** Marks the node as draining, so that load balancers stop sending it requests. */
-  draining(): void {
+  markDraining(): void {
     this.state = 'draining'
   }
 
@@ -145,41 +151,47 @@ export class AdminServer {
   }
 
   private async respond(request: LocalRequest): Promise<Reply | undefined> {
-    const { gate, login, guard, isOwnHost } = this.options
-    if (!URL.canParse(request.url, BASE)) return NOT_FOUND
-    const url = new URL(request.url, BASE)
+    const { gate, login, guard, isAllowedHost } = this.options
+    if (!URL.canParse(request.url, BASE_URL)) return NOT_FOUND
+    const url = new URL(request.url, BASE_URL)
     const wrongPort = wrongPortResponse('admin', url.pathname)
     if (wrongPort !== undefined) return wrongPort
-    if (isForOther(request, this.options.nodeId)) return MISDIRECTED
+    if (isForOtherNode(request, this.options.nodeId)) return MISDIRECTED
     // Probes never use `?forward`, so a forwarded request always requires authentication.
-    const isProbe = !url.searchParams.has('forward') && this.openPaths.has(url.pathname)
-    if (isProbe) return this.page(request, url)
+    const isProbe = !url.searchParams.has('forward') && this.publicPaths.has(url.pathname)
+    if (isProbe) return this.serveProbeOrStatus(request, url)
     const { host = '' } = request.headers
-    if (this.isOpen && !isOwnHost(host)) return foreignHostResponse(host)
-    const file = login?.ownPath(request, url) ?? this.dashboardFile(request, url.pathname)
-    if (file !== undefined) return file
+    if (this.isOpen && !isAllowedHost(host)) return unknownHostResponse(host)
+    const publicReply =
+      login?.serveLoginPath(request, url) ?? this.serveDashboardFile(request, url.pathname)
+    if (publicReply !== undefined) return publicReply
     const scope = isRead(request) ? 'read' : 'write'
-    const user = login?.admit(request, scope)
-    if (user !== undefined) {
-      if ('error' in user) return user
-      const reply = endedWhen(user.hasEnded, await this.serve(request, url, user.identity))
-      return { ...reply, fields: { ...reply.fields, ...user.responseFields } } as Reply
+    const session = login?.admit(request, scope)
+    if (session !== undefined) {
+      if ('error' in session) return session
+      const reply = closeStreamWhen(
+        session.hasEnded,
+        await this.serve(request, url, session.identity),
+      )
+      return { ...reply, headers: { ...reply.headers, ...session.responseHeaders } } as Reply
     }
     if (login !== undefined && gate.isOpen) return LOGIN_REQUIRED
     const credentials = findCredentials(request.rawHeaders, peerAddress(request.socket))
     const identity = await gate.admit(credentials, scope)
     if ('refused' in identity) {
       const denial = DENIALS[identity.refused]
-      return guard.cutsOff(request.socket, denial) ? undefined : denial
+      return guard.closeIfBadTokenFlood(request.socket, denial) ? undefined : denial
     }
-    return endedWhen(() => gate.isRevoked(identity), await this.serve(request, url, identity))
+    return closeStreamWhen(() => gate.isRevoked(identity), await this.serve(request, url, identity))
   }
 
   private async serve(request: LocalRequest, url: URL, identity: Identity): Promise<Reply> {
     const nodeId = url.searchParams.get('forward')
     // The API ignores `?forward`, because every node answers for the whole cluster.
-    if (Api.owns(url.pathname)) return this.api.handle({ request, url, identity })
-    return nodeId === null ? this.page(request, url) : this.forward(request, url, nodeId)
+    if (Api.isApiPath(url.pathname)) return this.api.handle({ request, url, identity })
+    return nodeId === null
+      ? this.serveProbeOrStatus(request, url)
+      : this.forward(request, url, nodeId)
   }
 
   /**
@@ -187,17 +199,17 @@ export class AdminServer {
    * the page loads its data from the API with a token that the operator enters. `/` redirects to
    * the dashboard for browsers only.
    */
-  private dashboardFile(request: LocalRequest, path: string): Reply | undefined {
+  private serveDashboardFile(request: LocalRequest, path: string): Reply | undefined {
     const { dashboard } = this.options
     if (dashboard === undefined) return undefined
-    if (path === SIGN_IN_PATH) return jsonReply(this.signIn(request))
+    if (path === SIGN_IN_PATH) return jsonReply(this.buildSignInDocument(request))
     if (path.startsWith(PAGES_PATH))
       return dashboard.respond(request, path.slice(PAGES_PATH.length))
     const isBrowser = request.headers.accept?.includes('text/html') === true
-    return path === '/ui' || (path === '/' && isBrowser) ? TO_PAGES : undefined
+    return path === '/ui' || (path === '/' && isBrowser) ? REDIRECT_TO_UI : undefined
   }
 
-  private signIn(request: LocalRequest): SignInDocument {
+  private buildSignInDocument(request: LocalRequest): SignInDocument {
     const { gate, login } = this.options
     return { takes_tokens: !gate.isOpen, login: login?.describe(request) }
   }
@@ -213,36 +225,40 @@ export class AdminServer {
     return forwardToNode(request, { nodeId, address: port.address, tls, path }, logger)
   }
 
-  private async page(request: LocalRequest, url: URL): Promise<Reply> {
+  private async serveProbeOrStatus(request: LocalRequest, url: URL): Promise<Reply> {
     const { metrics, status } = this.options
     if (!isRead(request)) return NOT_ALLOWED
     const { isReady } = this
     const probe = await probeReply(request, url.pathname, { metrics, isReady })
     if (probe !== undefined) return probe
-    const page = await statusPage(status, url)
-    if (page === undefined) return NOT_FOUND
-    return localReply(200, { 'content-type': 'application/json; charset=utf-8' }, statusJson(page))
+    const statusValue = await getStatusPage(status, url)
+    if (statusValue === undefined) return NOT_FOUND
+    return localReply(
+      200,
+      { 'content-type': 'application/json; charset=utf-8' },
+      serializeStatus(statusValue),
+    )
   }
 }
 
 /** How often to check whether the client of a streaming response has lost access. */
-const REVIEW_MS = 1_000
+const ACCESS_CHECK_INTERVAL_MS = 1_000
 
 /**
  * Closes a streaming response once `hasEnded` returns true. Event and request streams can stay open
  * for days and must not outlive the client's access.
  */
-function endedWhen(hasEnded: () => boolean, reply: Reply): Reply {
+function closeStreamWhen(hasEnded: () => boolean, reply: Reply): Reply {
   if (!('stream' in reply) || reply.stream.destroyed) return reply
   const { stream } = reply
-  const timer = setInterval(() => hasEnded() && stream.destroy(), REVIEW_MS).unref()
+  const timer = setInterval(() => hasEnded() && stream.destroy(), ACCESS_CHECK_INTERVAL_MS).unref()
   stream.once('close', () => clearInterval(timer))
   return reply
 }
 
-function foreignHostResponse(host: string): Reply {
+function unknownHostResponse(host: string): Reply {
   const error =
-    `host ${JSON.stringify(host.slice(0, HOST_SHOWN_MAX))} is not a name of this port: ` +
+    `host ${JSON.stringify(host.slice(0, ECHOED_HOST_LENGTH_MAX))} is not a name of this port: ` +
     'list it in admin.hosts, or set admin.auth'
   return requestError(403, error)
 }
@@ -251,9 +267,9 @@ function foreignHostResponse(host: string): Reply {
  * Returns whether a forwarded request was meant for a different node. An advertised address can
  * point to the wrong node: a loopback address, for example, points back to the sender.
  */
-function isForOther({ rawHeaders }: LocalRequest, nodeId: string): boolean {
-  const wanted = fieldValue(rawHeaders, FOR_NODE_FIELD)
-  return wanted !== undefined && wanted !== encodeURIComponent(nodeId)
+function isForOtherNode({ rawHeaders }: LocalRequest, nodeId: string): boolean {
+  const targetNodeId = headerValue(rawHeaders, FOR_NODE_HEADER)
+  return targetNodeId !== undefined && targetNodeId !== encodeURIComponent(nodeId)
 }
 
 function isRead({ method }: LocalRequest): boolean {
@@ -261,11 +277,11 @@ function isRead({ method }: LocalRequest): boolean {
 }
 
 /** Timeout for the target node's response head, and idle timeout for its body. */
-const TIMEOUT_MS = 15_000
+const FORWARD_TIMEOUT_MS = 15_000
 
 /** Credentials are forwarded because the target node also verifies the token or session. */
-const REQUEST_FIELDS = ['authorization', TOKEN_FIELD, 'cookie']
-const RESPONSE_FIELDS = ['content-type', 'www-authenticate', 'retry-after']
+const FORWARDED_REQUEST_HEADERS = ['authorization', TOKEN_HEADER, 'cookie']
+const FORWARDED_RESPONSE_HEADERS = ['content-type', 'www-authenticate', 'retry-after']
 
 /** Another node's admin port and the path to request from it. */
 interface ForwardTarget {
@@ -282,10 +298,10 @@ async function forwardToNode(
   { nodeId, address, tls, path }: ForwardTarget,
   logger: Logger,
 ): Promise<Reply> {
-  const ended = new AbortController()
-  const end = (): void => ended.abort()
-  const timer = setTimeout(end, TIMEOUT_MS)
-  request.signal.addEventListener('abort', end)
+  const controller = new AbortController()
+  const abort = (): void => controller.abort()
+  const timer = setTimeout(abort, FORWARD_TIMEOUT_MS)
+  request.signal.addEventListener('abort', abort)
   try {
     const response = await sendRequest({
       url: new URL(`${tls === undefined ? 'http' : 'https'}://${address}`),
@@ -294,19 +310,23 @@ async function forwardToNode(
       method: request.method,
       path,
       headers: {
-        ...only(REQUEST_FIELDS, request.rawHeaders),
-        [FOR_NODE_FIELD]: encodeURIComponent(nodeId),
+        ...pickHeaders(FORWARDED_REQUEST_HEADERS, request.rawHeaders),
+        [FOR_NODE_HEADER]: encodeURIComponent(nodeId),
       },
-      signal: ended.signal,
+      signal: controller.signal,
     })
-    const { statusCode: status = 502, rawHeaders } = response.setTimeout(TIMEOUT_MS, end)
+    const { statusCode: status = 502, rawHeaders } = response.setTimeout(FORWARD_TIMEOUT_MS, abort)
     if (status === MISDIRECTED.status) {
       response.destroy()
       return misdirectedResponse(nodeId, address)
     }
-    return { status, fields: only(RESPONSE_FIELDS, rawHeaders), stream: response }
+    return {
+      status,
+      headers: pickHeaders(FORWARDED_RESPONSE_HEADERS, rawHeaders),
+      stream: response,
+    }
   } catch (error) {
-    if (ended.signal.aborted) return ERROR_REPLIES.timeout
+    if (controller.signal.aborted) return ERROR_REPLIES.timeout
     const failure = explainTlsFailure(error as Error, tls?.hasCertificate ?? false)
     const reason = failure ?? describeError(error)
     logger.warn('could not forward to the admin port of another node', { address, reason })
@@ -323,10 +343,10 @@ function misdirectedResponse(nodeId: string, address: string): Reply {
   return requestError(502, error)
 }
 
-function only(names: readonly string[], fields: string[]): Record<string, string> {
+function pickHeaders(names: readonly string[], rawHeaders: string[]): Record<string, string> {
   return Object.fromEntries(
     names.flatMap((name) => {
-      const value = fieldValue(fields, name)
+      const value = headerValue(rawHeaders, name)
       return value === undefined ? [] : [[name, value]]
     }),
   )

@@ -17,7 +17,9 @@ export const adminSection = section(
     }),
     advertiseAddr: address({
       ifEmpty: 'harmless',
-      help: 'Address that other nodes use to forward status requests to this node. Inferred if empty.',
+      help:
+        'Address that other nodes use to forward status requests ' +
+        'to this node. Inferred if empty.',
     }),
     tls: serverTlsSection(clientTlsSection('the admin ports of other nodes')),
     auth: authSection,
@@ -29,21 +31,21 @@ export const adminSection = section(
     openMetrics: flag({
       help:
         'Whether to serve /metrics without a token and for any host name, like /health and ' +
-          '/ready.',
+        '/ready.',
     }),
     rememberGoneMs: duration({
       default: '24h',
       help:
         'How long the API keeps listing endpoints and agents that no longer have a tunnel. ' +
-          'Does not apply to enrolled agents. At most 20000 of each are kept.',
+        'Does not apply to enrolled agents. At most 20000 of each are kept.',
     }),
     inspector: section(
       {
         bodies: flag({
           help:
             'Whether request captures include the first 4 KiB of each body. Bodies may ' +
-              'contain secrets and personal data, and are visible to any caller allowed to ' +
-              'read requests.',
+            'contain secrets and personal data, and are visible to any caller allowed to ' +
+            'read requests.',
         }),
       },
       { help: 'Request inspector settings.' },
@@ -51,10 +53,10 @@ export const adminSection = section(
     hosts: hostNames({
       help:
         'Additional host names allowed in the Host header. .example.com matches all ' +
-          'subdomains, and * matches any name. Without authentication, the port rejects other ' +
-          "names to prevent DNS rebinding. Always allowed: the machine's host name, localhost, " +
-          'IP addresses, names without a dot, and names ending in .svc, .cluster.local or ' +
-          '.internal.',
+        'subdomains, and * matches any name. Without authentication, the port rejects other ' +
+        "names to prevent DNS rebinding. Always allowed: the machine's host name, localhost, " +
+        'IP addresses, names without a dot, and names ending in .svc, .cluster.local or ' +
+        '.internal.',
     }),
     limits: section(
       {
@@ -64,13 +66,16 @@ export const adminSection = section(
           reload: true,
           help:
             'How long to ban a client IP that sends more than 100 bad tokens within one ' +
-              'second. A banned client gets no response, and the ban grows up to eightfold if ' +
-              'the flood continues. 0 disables bans.',
+            'second. A banned client gets no response, and the ban grows up to eightfold if ' +
+            'the flood continues. 0 disables bans.',
         }),
       },
       { help: 'Limits for clients of the admin port.' },
     ),
   },
-  { help: 'The admin port, used by operators. Keep it private, since it exposes endpoints and ' +
-    'addresses.' },
+  {
+    help:
+      'The admin port, used by operators. Keep it private, since it exposes endpoints and ' +
+      'addresses.',
+  },
 )

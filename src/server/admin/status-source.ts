@@ -5,7 +5,7 @@ export interface StatusSource {
   /** Returns this node's version, clock and security settings. */
   nodeReport(): NodeReport | Promise<NodeReport>
   /** Queries a node over its gossip port. Resolves to undefined if the node does not respond. */
-  viewOf(id: string): Promise<NodeView | undefined>
+  fetchNodeView(id: string): Promise<NodeView | undefined>
   /** Returns the number of upstreams connected to this node, by endpoint. */
   upstreamEndpoints(): ReadonlyMap<string, number>
   /** Returns the details of each upstream, by endpoint. */
@@ -73,7 +73,7 @@ export interface UpstreamDetail {
  * Serializes `value` to JSON, writing maps as objects. Maps are used because an endpoint id can be
  * any string, including `__proto__`.
  */
-export function statusJson(value: unknown): string {
+export function serializeStatus(value: unknown): string {
   return JSON.stringify(value, (_key, nested: unknown) =>
     nested instanceof Map ? Object.fromEntries(nested) : nested,
   )
@@ -83,9 +83,9 @@ export function statusJson(value: unknown): string {
  * Returns the data for a status page (possibly as a promise), or undefined if the item does not
  * exist.
  */
-type StatusPage = (status: StatusSource, asked: Asked) => unknown
+type StatusPage = (status: StatusSource, params: StatusPageParams) => unknown
 
-interface Asked {
+interface StatusPageParams {
   readonly id: string
   /** Set by `?verbose`, which adds details that the Go implementation of Piko does not return. */
   readonly verbose: boolean
@@ -98,7 +98,7 @@ const PAGES: readonly (readonly [RegExp, StatusPage])[] = [
     (status, { verbose }) => (verbose ? status.upstreamDetails() : status.upstreamEndpoints()),
   ],
   [/^\/status\/node$/, (status) => status.nodeReport()],
-  [/^\/status\/node\/([^/]+)$/, async (status, { id }) => status.viewOf(id)],
+  [/^\/status\/node\/([^/]+)$/, async (status, { id }) => status.fetchNodeView(id)],
   [/^\/status\/cluster\/nodes$/, ({ cluster }) => cluster.nodes()],
   [/^\/status\/cluster\/nodes\/([^/]+)$/, ({ cluster }, { id }) => cluster.node(id)],
   [/^\/status\/gossip\/nodes$/, ({ cluster }) => cluster.gossipNodes()],
@@ -106,7 +106,7 @@ const PAGES: readonly (readonly [RegExp, StatusPage])[] = [
 ]
 
 /** Returns the data for the status page at `url`, or undefined if there is no such page. */
-export function statusPage(status: StatusSource, url: URL): unknown {
+export function getStatusPage(status: StatusSource, url: URL): unknown {
   for (const [pattern, page] of PAGES) {
     const match = pattern.exec(url.pathname)
     const id = match === null ? undefined : decodeSegment(match[1] ?? '')

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { routeKeyOf } from '../tenants/route-key.ts'
+import { toRouteKey } from '../tenants/route-key.ts'
 import { BalancingRules } from './balancing-rules.ts'
 
 function kindOf(rules: BalancingRules, endpointId: string, tenantId = ''): string | undefined {
-  return rules.affinityOf(routeKeyOf(tenantId, endpointId))?.kind
+  return rules.getAffinity(toRouteKey(tenantId, endpointId))?.kind
 }
 
 test('BalancingRules: the first rule that matches the endpoint wins, regardless of tenant', () => {

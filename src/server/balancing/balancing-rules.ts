@@ -2,8 +2,8 @@ import { parseAffinityMode, type AffinityMode } from '../../protocol/affinity-mo
 import type { RouteKey } from '../../cluster/route-key.ts'
 import { assert } from '../../std/assert.ts'
 import { splitRouteKey } from '../tenants/route-key.ts'
-import { endpointPattern } from './endpoint-pattern.ts'
-import { type LabelRoute, labelRouteOf } from './label-route.ts'
+import { compileEndpointPattern } from './endpoint-pattern.ts'
+import { type LabelRoute, toLabelRoute } from './label-route.ts'
 import type { AffinityRule, RouteRule } from './settings.ts'
 
 export interface BalancingSettings {
@@ -33,26 +33,26 @@ export class BalancingRules {
     this.affinity = affinity.map(({ endpoint, mode: text }) => {
       const mode = parseAffinityMode(text)
       assert(mode !== undefined, 'configured affinity modes have already been validated')
-      return [endpointPattern(endpoint), mode]
+      return [compileEndpointPattern(endpoint), mode]
     })
-    this.routes = routes.map((rule) => [endpointPattern(rule.endpoint), labelRouteOf(rule)])
+    this.routes = routes.map((rule) => [compileEndpointPattern(rule.endpoint), toLabelRoute(rule)])
   }
 
   /**
    * Returns the endpoint's `proxy.affinity` mode. Undefined if no rule matches, in which case its
    * listeners choose the mode.
    */
-  affinityOf(routeKey: RouteKey): AffinityMode | undefined {
-    return matching(this.affinity, routeKey)[0]
+  getAffinity(routeKey: RouteKey): AffinityMode | undefined {
+    return findMatchingRules(this.affinity, routeKey)[0]
   }
 
   /** Returns the `proxy.routes` entries that match the endpoint. */
-  routesOf(routeKey: RouteKey): readonly LabelRoute[] {
-    return matching(this.routes, routeKey)
+  getRoutes(routeKey: RouteKey): readonly LabelRoute[] {
+    return findMatchingRules(this.routes, routeKey)
   }
 }
 
-function matching<Rule>(rules: Rules<Rule>, routeKey: RouteKey): Rule[] {
+function findMatchingRules<Rule>(rules: Rules<Rule>, routeKey: RouteKey): Rule[] {
   if (rules.length === 0) return []
   const { endpointId } = splitRouteKey(routeKey)
   return rules.filter(([pattern]) => pattern.test(endpointId)).map(([, rule]) => rule)

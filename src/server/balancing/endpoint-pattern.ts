@@ -1,5 +1,5 @@
 /** Compiles an endpoint pattern from the configuration. `*` matches any characters. */
-export function endpointPattern(pattern: string): RegExp {
+export function compileEndpointPattern(pattern: string): RegExp {
   const parts = pattern.split('*').map((part) => part.replaceAll(/[$()+.?[\\\]^{|}]/g, '\\$&'))
   return new RegExp(`^${parts.join('.*')}$`, 's')
 }

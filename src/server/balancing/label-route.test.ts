@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest'
-import type { Fields } from '../../http/fields.ts'
-import { labelRouteOf, listenersFor, routedLabels } from './label-route.ts'
+import type { RawHeaders } from '../../http/headers.ts'
+import { toLabelRoute, buildListenerFilter, selectRoutedLabels } from './label-route.ts'
 
 const ROUTES = [
-  labelRouteOf({
+  toLabelRoute({
     endpoint: 'shop',
     match: { header: 'X-Canary', value: 'yes' },
     labels: [['version', 'canary']],
   }),
-  labelRouteOf({
+  toLabelRoute({
     endpoint: 'shop',
     match: { header: 'x-region', value: '' },
     labels: [
@@ -30,8 +30,8 @@ const LISTENERS = {
 } as const
 
 /** Returns the listeners selected for a request with these headers. */
-function meant(...fields: Fields): string[] {
-  const isMeant = listenersFor(ROUTES, fields)
+function meant(...headers: RawHeaders): string[] {
+  const isMeant = buildListenerFilter(ROUTES, headers)
   return Object.entries(LISTENERS)
     .filter(([, labels]) => isMeant({ labels: new Map(labels) }))
     .map(([name]) => name)
@@ -50,6 +50,6 @@ test('buildListenerFilter: unmatched requests go to the listeners that no route 
 
 test('selectRoutedLabels: only labels used by routes are advertised to other nodes', () => {
   const labels = new Map(LISTENERS.european)
-  expect([...routedLabels(ROUTES, labels).keys()]).toEqual(['version', 'region'])
-  expect(routedLabels([], labels).size).toBe(0)
+  expect([...selectRoutedLabels(ROUTES, labels).keys()]).toEqual(['version', 'region'])
+  expect(selectRoutedLabels([], labels).size).toBe(0)
 })

@@ -1,5 +1,5 @@
 import type { ListenerTraits } from '../../cluster/listener-traits.ts'
-import { fieldValue, type Fields } from '../../http/fields.ts'
+import { headerValue, type RawHeaders } from '../../http/headers.ts'
 import type { RouteRule } from './settings.ts'
 
 /** Routes requests with a given header to the listeners with given labels. */
@@ -13,7 +13,7 @@ export interface LabelRoute {
 
 type Labelled = Pick<ListenerTraits, 'labels'>
 
-export function labelRouteOf({ match, labels }: RouteRule): LabelRoute {
+export function toLabelRoute({ match, labels }: RouteRule): LabelRoute {
   const { header, value } = match
   return { header: header.toLowerCase(), value, labels: new Map(labels) }
 }
@@ -22,33 +22,35 @@ export function labelRouteOf({ match, labels }: RouteRule): LabelRoute {
  * Returns a predicate for the listeners that should serve a request. The first matching route
  * selects listeners by label. If no route matches, the listeners that no route selects are used.
  */
-export function listenersFor(
+export function buildListenerFilter(
   routes: readonly LabelRoute[],
-  fields: Readonly<Fields>,
+  headers: Readonly<RawHeaders>,
 ): (listener: Labelled) => boolean {
-  const matching = routes.find((route) => matches(route, fields))
-  if (matching !== undefined) return (listener) => leadsTo(matching, listener)
-  return (listener) => !routes.some((route) => leadsTo(route, listener))
+  const matchedRoute = routes.find((route) => matches(route, headers))
+  if (matchedRoute !== undefined) return (listener) => selectsListener(matchedRoute, listener)
+  return (listener) => !routes.some((route) => selectsListener(route, listener))
 }
 
 /** Returns the subset of a listener's labels that the routes refer to. */
-export function routedLabels(
+export function selectRoutedLabels(
   routes: readonly LabelRoute[],
   labels: ReadonlyMap<string, string>,
 ): ReadonlyMap<string, string> {
   const names = new Set(routes.flatMap((route) => [...route.labels.keys()]))
   const routed = [...labels].filter(([name]) => names.has(name))
   // Gossip values are small, so put the labels that a route matches first to make sure they fit.
-  const asked = routed.filter(([name, value]) => routes.some((to) => to.labels.get(name) === value))
-  return new Map([...asked, ...routed])
+  const matched = routed.filter(([name, value]) =>
+    routes.some((route) => route.labels.get(name) === value),
+  )
+  return new Map([...matched, ...routed])
 }
 
-function matches({ header, value }: LabelRoute, fields: Readonly<Fields>): boolean {
-  const found = fieldValue(fields, header)
-  return found !== undefined && (value === '' || found === value)
+function matches({ header, value }: LabelRoute, headers: Readonly<RawHeaders>): boolean {
+  const actual = headerValue(headers, header)
+  return actual !== undefined && (value === '' || actual === value)
 }
 
-function leadsTo(route: LabelRoute, { labels }: Labelled): boolean {
+function selectsListener(route: LabelRoute, { labels }: Labelled): boolean {
   for (const [name, value] of route.labels) if (labels.get(name) !== value) return false
   return true
 }

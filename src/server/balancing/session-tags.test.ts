@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { EndpointListeners } from '../../cluster/listener-table.ts'
-import { PLAIN_TRAITS } from '../../cluster/listener-traits.ts'
+import { DEFAULT_TRAITS } from '../../cluster/listener-traits.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
 import { SESSION_TAG, SessionTags } from './session-tags.ts'
 
@@ -8,12 +8,12 @@ const SHOP = asRouteKey('shop')
 const IDS = ['a'.repeat(32), 'b'.repeat(32)] as const
 
 function listeners(...ids: readonly string[]): EndpointListeners {
-  const targets = ids.map((id) => Object.assign({ id, hash: 0, nodes: [] }, PLAIN_TRAITS))
+  const targets = ids.map((id) => Object.assign({ id, hash: 0, nodes: [] }, DEFAULT_TRAITS))
   return { targets, affinity: 'mcp', isUniform: true }
 }
 
 test('SessionTags: a tag resolves to its listener on every node that has the secret', () => {
-  const tag = new SessionTags(['secret']).tagOf(SHOP, IDS[1])
+  const tag = new SessionTags(['secret']).getTag(SHOP, IDS[1])
   expect(tag).toMatch(SESSION_TAG)
   const other = new SessionTags(['secret'])
   expect(other.find(SHOP, listeners(...IDS), tag)?.id).toBe(IDS[1])
@@ -22,16 +22,16 @@ test('SessionTags: a tag resolves to its listener on every node that has the sec
 })
 
 test('SessionTags: accepts tags derived from a previous secret', () => {
-  const tag = new SessionTags(['old']).tagOf(SHOP, IDS[0])
+  const tag = new SessionTags(['old']).getTag(SHOP, IDS[0])
   expect(new SessionTags(['new', 'old']).find(SHOP, listeners(...IDS), tag)?.id).toBe(IDS[0])
 })
 
 test('SessionTags: nodes without a secret also derive identical tags', () => {
-  const tag = new SessionTags([]).tagOf(SHOP, IDS[0])
+  const tag = new SessionTags([]).getTag(SHOP, IDS[0])
   expect(new SessionTags([]).find(SHOP, listeners(...IDS), tag)?.id).toBe(IDS[0])
 })
 
 test('SessionTags: a listener has a different tag for each endpoint', () => {
   const tags = new SessionTags([])
-  expect(tags.tagOf(SHOP, IDS[0])).not.toBe(tags.tagOf(asRouteKey('wiki'), IDS[0]))
+  expect(tags.getTag(SHOP, IDS[0])).not.toBe(tags.getTag(asRouteKey('wiki'), IDS[0]))
 })

@@ -19,11 +19,11 @@ export class SessionTags {
 
   /** `secrets` lists the current secret first. With no secrets, a tag is an unkeyed hash. */
   constructor(secrets: readonly string[]) {
-    this.keys = secrets.length === 0 ? [Buffer.alloc(0)] : secrets.map(keyOf)
+    this.keys = secrets.length === 0 ? [Buffer.alloc(0)] : secrets.map(deriveKey)
   }
 
-  tagOf(routeKey: RouteKey, listenerId: string): string {
-    return tag(this.keys[0] as Buffer, routeKey, listenerId)
+  getTag(routeKey: RouteKey, listenerId: string): string {
+    return computeTag(this.keys[0] as Buffer, routeKey, listenerId)
   }
 
   /** Returns the listener that a tag identifies, or undefined if it has disconnected. */
@@ -34,10 +34,10 @@ export class SessionTags {
   ): ListenerTarget | undefined {
     let byTag = this.byTag.get(listeners)
     if (byTag === undefined) {
-      const named = listeners.targets.filter(({ id }) => id !== '')
+      const identified = listeners.targets.filter(({ id }) => id !== '')
       byTag = new Map(
         this.keys.flatMap((key) =>
-          named.map((target) => [tag(key, routeKey, target.id), target] as const),
+          identified.map((target) => [computeTag(key, routeKey, target.id), target] as const),
         ),
       )
       this.byTag.set(listeners, byTag)
@@ -50,11 +50,11 @@ export class SessionTags {
  * Derives the tag key with HKDF (RFC 5869). The info string separates it from other keys derived
  * from the same secret.
  */
-function keyOf(secret: string): Buffer {
+function deriveKey(secret: string): Buffer {
   return Buffer.from(hkdfSync('sha256', secret, 'piko cluster secret', 'session tags', KEY_BYTES))
 }
 
-function tag(key: Buffer, routeKey: RouteKey, listenerId: string): string {
+function computeTag(key: Buffer, routeKey: RouteKey, listenerId: string): string {
   const digest = createHmac('sha256', key).update(`${listenerId}:${routeKey}`).digest('hex')
   return digest.slice(0, TAG_DIGITS)
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { routesSetting, unreachedRules, type RouteRule } from './settings.ts'
+import { routesSetting, findShadowedRules, type RouteRule } from './settings.ts'
 import { loadValue } from '../../config/read/load-config.ts'
 import { section } from '../../config/schema/section.ts'
 
@@ -9,7 +9,7 @@ function route(endpoint: string, header: string, value = ''): RouteRule {
 
 function warnings(affinity: readonly string[], routes: readonly RouteRule[] = []): unknown[] {
   const rules = affinity.map((endpoint) => ({ endpoint, mode: 'client' }))
-  return [...unreachedRules({ affinity: rules, routes })]
+  return [...findShadowedRules({ affinity: rules, routes })]
 }
 
 test('findShadowedRules: warns about a rule whose endpoints all match an earlier rule', () => {

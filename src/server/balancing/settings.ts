@@ -3,8 +3,8 @@ import { items, section, type ConfigOf, type Diagnostic } from '../../config/sch
 import { text } from '../../config/schema/text-fields.ts'
 import { isToken } from '../../http/characters.ts'
 import { labelList } from '../../net/label-settings.ts'
-import { endpointPattern } from './endpoint-pattern.ts'
-import { hasRoomFor } from '../../cluster/listener-traits.ts'
+import { compileEndpointPattern } from './endpoint-pattern.ts'
+import { labelsFitInGossip } from '../../cluster/listener-traits.ts'
 
 const affinityRuleSection = section({
   endpoint: text({
@@ -16,9 +16,9 @@ const affinityRuleSection = section({
     allowed: AFFINITY_MODES,
     help:
       'client: requests from the same client IP go to the same listener. header:<name>: ' +
-        'requests with the same header value do. cookie:<name>: requests from the same browser ' +
-        'do, using a cookie that Piko sets. mcp: requests in the same Model Context Protocol ' +
-        'session do. none: no affinity, even if the listeners request it.',
+      'requests with the same header value do. cookie:<name>: requests from the same browser ' +
+      'do, using a cookie that Piko sets. mcp: requests in the same Model Context Protocol ' +
+      'session do. none: no affinity, even if the listeners request it.',
     check: (mode) => (parseAffinityMode(mode) === undefined ? 'mode is unknown' : undefined),
   }),
 })
@@ -28,8 +28,8 @@ export const affinitySetting = items(affinityRuleSection, {
   ifEmpty: 'harmless',
   help:
     'Session affinity (sticky sessions) for endpoints with several listeners. The first rule ' +
-      'that matches the endpoint applies. If none matches, the affinity requested by its ' +
-      'listeners is used.',
+    'that matches the endpoint applies. If none matches, the affinity requested by its ' +
+    'listeners is used.',
   called: { noun: 'endpoint', by: 'endpoint' },
   reload: true,
 })
@@ -51,7 +51,10 @@ const routeRuleSection = section(
           help: 'Name of the header to match.',
           check: (name) => (isToken(name) ? undefined : 'header is not a valid header name'),
         }),
-        value: text({ ifEmpty: 'deliberate', help: 'Header value to match. Empty matches any value.' }),
+        value: text({
+          ifEmpty: 'deliberate',
+          help: 'Header value to match. Empty matches any value.',
+        }),
       },
       { help: 'Requests that the rule applies to.' },
     ),
@@ -62,7 +65,7 @@ const routeRuleSection = section(
   },
   {
     *check({ labels }) {
-      if (hasRoomFor(new Map(labels))) return
+      if (labelsFitInGossip(new Map(labels))) return
       const cause = 'labels are too long to gossip between nodes; use fewer or shorter ones'
       yield { at: 'labels', text: `${cause}, about 200 ASCII characters in total` }
     },
@@ -74,32 +77,33 @@ export const routesSetting = items(routeRuleSection, {
   ifEmpty: 'harmless',
   help:
     'Routes matching requests to agents with certain labels, such as a canary. All other ' +
-      "requests go to the endpoint's other agents. The first matching rule applies.",
+    "requests go to the endpoint's other agents. The first matching rule applies.",
   called: { noun: 'endpoint', by: 'endpoint' },
   reload: true,
 })
 
 export type RouteRule = ConfigOf<typeof routesSetting>[number]
 
-interface Balancing {
+interface BalancingConfig {
   readonly affinity: readonly AffinityRule[]
   readonly routes: readonly RouteRule[]
 }
 
 /** Reports rules that never apply because an earlier rule shadows them. */
-export function* unreachedRules({ affinity, routes }: Balancing): Generator<Diagnostic> {
+export function* findShadowedRules({ affinity, routes }: BalancingConfig): Generator<Diagnostic> {
   for (const [i, { endpoint }] of affinity.entries()) {
     const winner = affinity.slice(0, i).find((earlier) => isCovered(endpoint, earlier.endpoint))
     if (winner !== undefined)
-      yield { at: 'affinity', text: neverApplies('affinity', endpoint, winner) }
+      yield { at: 'affinity', text: formatShadowedWarning('affinity', endpoint, winner) }
   }
   for (const [i, { endpoint, match }] of routes.entries()) {
     const winner = routes.slice(0, i).find((earlier) => {
-      const isSame = earlier.match.header.toLowerCase() === match.header.toLowerCase()
+      const isSameHeader = earlier.match.header.toLowerCase() === match.header.toLowerCase()
       const isWider = earlier.match.value === '' || earlier.match.value === match.value
-      return isSame && isWider && isCovered(endpoint, earlier.endpoint)
+      return isSameHeader && isWider && isCovered(endpoint, earlier.endpoint)
     })
-    if (winner !== undefined) yield { at: 'routes', text: neverApplies('routes', endpoint, winner) }
+    if (winner !== undefined)
+      yield { at: 'routes', text: formatShadowedWarning('routes', endpoint, winner) }
   }
 }
 
@@ -108,10 +112,14 @@ export function* unreachedRules({ affinity, routes }: Balancing): Generator<Diag
  * covered only by a wildcard in `wider`.
  */
 function isCovered(endpoint: string, wider: string): boolean {
-  return endpointPattern(wider).test(endpoint)
+  return compileEndpointPattern(wider).test(endpoint)
 }
 
-function neverApplies(setting: string, endpoint: string, winner: { endpoint: string }): string {
-  const first = `the one for ${winner.endpoint} overrides it`
-  return `the ${setting} rule for ${endpoint} never applies: ${first}`
+function formatShadowedWarning(
+  setting: string,
+  endpoint: string,
+  winner: { endpoint: string },
+): string {
+  const reason = `the one for ${winner.endpoint} overrides it`
+  return `the ${setting} rule for ${endpoint} never applies: ${reason}`
 }

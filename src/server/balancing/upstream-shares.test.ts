@@ -5,7 +5,7 @@ import { listenerKey } from '../../cluster/node.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
 import type { LocalUpstream } from '../upstreams/upstream.ts'
 import { BalancingRules, type BalancingSettings } from './balancing-rules.ts'
-import { upstreamShares } from './upstream-shares.ts'
+import { computeUpstreamShares } from './upstream-shares.ts'
 
 const SHOP = asRouteKey('shop')
 
@@ -19,19 +19,19 @@ function shares(
   rules: Partial<BalancingSettings> = {},
 ): readonly [string, readonly number[]] {
   const table = new ClusterTable('here', { random: () => 0, inFlight: () => 0 })
-  table.joined('n1', 'n1:1', 0)
+  table.addNode('n1', 'n1:1', 0)
   for (const [nodeId, listeners] of Object.entries(told)) {
     for (const [name, traits] of Object.entries(listeners)) {
       const key = listenerKey({ routeKey: SHOP, listenerId: name.repeat(32) })
-      table.upserted(nodeId, key, traits, 0)
+      table.upsertKey(nodeId, key, traits, 0)
     }
   }
   const members = local.map(
     (name) => ({ agent: UNANNOUNCED, listenerId: name.repeat(32) }) as unknown as LocalUpstream,
   )
-  const { affinity, upstreams } = upstreamShares(
+  const { affinity, upstreams } = computeUpstreamShares(
     {
-      registry: { upstreamsOf: () => members },
+      registry: { getUpstreams: () => members },
       table,
       balancingRules: new BalancingRules({ affinity: [], routes: [], ...rules }),
     },

@@ -1,16 +1,16 @@
 import { formatAffinityMode } from '../../protocol/affinity-mode.ts'
 import type { ClusterTable } from '../../cluster/cluster-table.ts'
-import { sharesOf } from '../../cluster/listener-choice.ts'
+import { computeTrafficFractions } from '../../cluster/listener-choice.ts'
 import type { ListenerTarget } from '../../cluster/listener-table.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import type { LocalUpstream } from '../upstreams/upstream.ts'
 import type { BalancingRules } from './balancing-rules.ts'
-import { listenersFor } from './label-route.ts'
-import { affinityModeOf } from './listener-choices.ts'
+import { buildListenerFilter } from './label-route.ts'
+import { resolveAffinityMode } from './listener-selectors.ts'
 
 export interface UpstreamSharesOptions {
-  readonly registry: Pick<EndpointRegistry, 'upstreamsOf'>
+  readonly registry: Pick<EndpointRegistry, 'getUpstreams'>
   readonly balancingRules: BalancingRules
   readonly table: ClusterTable
 }
@@ -29,34 +29,39 @@ export interface UpstreamShare {
  * Returns an endpoint's affinity mode, in config syntax, and the traffic share of each local
  * upstream.
  */
-export function upstreamShares(
+export function computeUpstreamShares(
   { registry, balancingRules, table }: UpstreamSharesOptions,
   routeKey: RouteKey,
 ): { readonly affinity: string; readonly upstreams: readonly UpstreamShare[] } {
-  const listeners = table.listeners.of(routeKey)
-  const mode = affinityModeOf(balancingRules.affinityOf(routeKey), listeners)
-  const members = registry.upstreamsOf(routeKey)
+  const listeners = table.listeners.get(routeKey)
+  const mode = resolveAffinityMode(balancingRules.getAffinity(routeKey), listeners)
+  const localUpstreams = registry.getUpstreams(routeKey)
   const affinity = formatAffinityMode(mode)
-  const equal = members.map((upstream) => ({ upstream, share: 1 / members.length }))
-  if (listeners === undefined) return { affinity, upstreams: equal }
+  const equalShares = localUpstreams.map((upstream) => ({
+    upstream,
+    share: 1 / localUpstreams.length,
+  }))
+  if (listeners === undefined) return { affinity, upstreams: equalShares }
   const hasKey = mode.kind === 'client' || mode.kind === 'header'
-  const isOpen = listenersFor(balancingRules.routesOf(routeKey), [])
+  const isUnrouted = buildListenerFilter(balancingRules.getRoutes(routeKey), [])
   const isLocal = ({ nodes }: ListenerTarget): boolean => nodes.includes(table.localNode)
-  const meant = preferred(listeners.targets, isOpen)
-  const targets = listeners.isUniform && !hasKey ? preferred(meant, isLocal) : meant
-  const shares = new Map(sharesOf(targets).map((share, i) => [targets[i]?.id, share]))
-  const upstreams = members.map((upstream) => {
-    const siblings = members.filter(({ listenerId }) => listenerId === upstream.listenerId)
+  const candidates = filterPreferred(listeners.targets, isUnrouted)
+  const targets = listeners.isUniform && !hasKey ? filterPreferred(candidates, isLocal) : candidates
+  const shares = new Map(
+    computeTrafficFractions(targets).map((share, i) => [targets[i]?.id, share]),
+  )
+  const upstreams = localUpstreams.map((upstream) => {
+    const siblings = localUpstreams.filter(({ listenerId }) => listenerId === upstream.listenerId)
     return { upstream, share: (shares.get(upstream.listenerId) ?? 0) / siblings.length }
   })
   return { affinity, upstreams }
 }
 
 /** Returns the targets that match `isPreferred`, or all targets if none do. */
-function preferred(
+function filterPreferred(
   targets: readonly ListenerTarget[],
   isPreferred: (target: ListenerTarget) => boolean,
 ): readonly ListenerTarget[] {
-  const found = targets.filter(isPreferred)
-  return found.length === 0 ? targets : found
+  const matches = targets.filter(isPreferred)
+  return matches.length === 0 ? targets : matches
 }

@@ -18,7 +18,7 @@ const automatic = (name, validity, facts = {}) => ({
     name,
     tenantId: '',
     isConfigured: false,
-    isUnderWay: false,
+    isOrderPending: false,
     ...facts,
   },
 })
@@ -29,20 +29,23 @@ test.each([
   ['90 days', 90 * DAY_MS, 14 * DAY_MS],
   ['6 days', 6 * DAY_MS, 80_640_000],
   ['a minute', 60_000, 9_333],
-])('CertificateList: a certificate valid for %s is reported only shortly before it expires', (_, lifetimeMs, ms) => {
-  const at = (leftMs) =>
-    codesOf(new CertificateList(() => [{ port: 'admin', validity: lasting(lifetimeMs, leftMs) }]))
-  expect([ms + 1, ms - 1, 0].map(at)).toEqual([
-    [],
-    ['certificate-expiring'],
-    ['certificate-expired'],
-  ])
-})
+])(
+  'CertificateList: a certificate valid for %s is reported only shortly before it expires',
+  (_, lifetimeMs, ms) => {
+    const at = (leftMs) =>
+      codesOf(new CertificateList(() => [{ port: 'admin', validity: lasting(lifetimeMs, leftMs) }]))
+    expect([ms + 1, ms - 1, 0].map(at)).toEqual([
+      [],
+      ['certificate-expiring'],
+      ['certificate-expired'],
+    ])
+  },
+)
 
 test('CertificateList: a pending order suppresses the problem only for a grace period', () => {
   const certificates = [
-    automatic('returned.test', lasting(90 * DAY_MS, DAY_MS), { isUnderWay: true }),
-    automatic('new.test', undefined, { isUnderWay: true }),
+    automatic('returned.test', lasting(90 * DAY_MS, DAY_MS), { isOrderPending: true }),
+    automatic('new.test', undefined, { isOrderPending: true }),
   ]
   const list = new CertificateList(() => certificates)
   const after = (ms) => {
@@ -68,7 +71,7 @@ test('CertificateList: 10,000 names produce one problem and one time series', as
     automatic('late.test', late, { error: 'refused' }),
   ]
   const [list, metrics] = [new CertificateList(() => certificates), new Metrics()]
-  list.measure(metrics)
+  list.registerMetrics(metrics)
   expect(list.faults()).toMatchObject([
     {
       subject: 'proxy acme',

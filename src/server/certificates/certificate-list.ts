@@ -8,14 +8,14 @@ import type { Fault } from '../problems/problem-list.ts'
  * shorter than REFERENCE_LIFETIME_MS: a 6-day certificate is first reported with 22 hours left. The
  * `PikoCertificateExpiring` alert scales its 7-day threshold in the same way.
  */
-const WARNED_DAYS = [14, 7, 1] as const
-const LIFETIME_MS = 90 * DAY_MS
+const WARNING_DAYS = [14, 7, 1] as const
+const REFERENCE_LIFETIME_MS = 90 * DAY_MS
 
 /**
  * How long a pending order suppresses warnings for a name. Capped at a twelfth of the certificate's
  * lifetime.
  */
-const PATIENCE_MS = 300_000
+const ORDER_GRACE_MS = 300_000
 
 export type SecuredPort = 'proxy' | 'upstream' | 'admin'
 
@@ -48,7 +48,7 @@ export interface ListedCertificate {
      */
     readonly isConfigured: boolean
     /** Whether an order is in progress and has not failed so far. */
-    readonly isUnderWay: boolean
+    readonly isOrderPending: boolean
     /** Why a new certificate could not be obtained, if known. */
     readonly error: string | undefined
   }
@@ -59,7 +59,7 @@ export interface ListedCertificate {
 }
 
 /** A certificate that needs the operator's attention. */
-export interface Trouble extends ListedCertificate {
+export interface CertificateIssue extends ListedCertificate {
   readonly code: 'certificate-expiring' | 'certificate-expired' | 'certificate-missing'
 }
 
@@ -77,23 +77,23 @@ export interface Trouble extends ListedCertificate {
 export class CertificateList {
   private readonly current: () => {
     readonly all: readonly ListedCertificate[]
-    readonly troubles: readonly Trouble[]
+    readonly troubles: readonly CertificateIssue[]
     readonly faults: readonly Fault[]
   }
   /** When the grace period of each pending order ends, keyed by name and certificate expiry. */
-  private patience = new Map<string, number>()
+  private graceDeadlines = new Map<string, number>()
 
-  constructor(listed: () => readonly ListedCertificate[]) {
+  constructor(listCertificates: () => readonly ListedCertificate[]) {
     this.current = cachedByCost(() => {
       const nowMs = Date.now()
-      const all = listed()
-      const troubles = this.troublesOf(all, nowMs)
-      return { all, troubles, faults: faultsOf(troubles) }
+      const all = listCertificates()
+      const issues = this.findIssues(all, nowMs)
+      return { all, troubles: issues, faults: toFaults(issues) }
     })
   }
 
   /** Returns configured certificates first, then orders by urgency. */
-  troubles(): readonly Trouble[] {
+  issues(): readonly CertificateIssue[] {
     return this.current().troubles
   }
 
@@ -101,7 +101,7 @@ export class CertificateList {
     return this.current().faults
   }
 
-  measure(metrics: Metrics): void {
+  registerMetrics(metrics: Metrics): void {
     metrics.gauge(
       'piko_tls_certificate_expiry_timestamp_seconds',
       "Expiry time of a port's certificate.",
@@ -114,16 +114,16 @@ export class CertificateList {
     )
   }
 
-  private series(msOf: (validity: Validity) => number) {
+  private series(getMs: (validity: Validity) => number) {
     const nowMs = Date.now()
     const valid = this.current().all.filter(({ validity }) => validity !== undefined)
-    return groupsOf(valid, placeOf).flatMap((group) => {
+    return groupBy(valid, formatLocation).flatMap((group) => {
       const { port, file, automatic, validity } = group.reduce((first, other) =>
         daysLeft(other.validity, nowMs) < daysLeft(first.validity, nowMs) ? other : first,
       )
       const source = automatic?.source
       const labels = { port, ...(file && { file }), ...(source && { source }) }
-      const value = msOf(validity as Validity) / 1_000
+      const value = getMs(validity as Validity) / 1_000
       return Number.isFinite(value) ? { labels, value } : []
     })
   }
@@ -133,21 +133,24 @@ export class CertificateList {
    * node may bring a nearly expired certificate that is replaced seconds later, so a name is not
    * reported during the grace period of its first order.
    */
-  private troublesOf(all: readonly ListedCertificate[], nowMs: number): Trouble[] {
-    const before = this.patience
-    this.patience = new Map()
+  private findIssues(all: readonly ListedCertificate[], nowMs: number): CertificateIssue[] {
+    const previousDeadlines = this.graceDeadlines
+    this.graceDeadlines = new Map()
     const isOverdue = ({ automatic, validity }: ListedCertificate): boolean => {
-      if (daysLeft(validity, nowMs) > WARNED_DAYS[0]) return false
+      if (daysLeft(validity, nowMs) > WARNING_DAYS[0]) return false
       if (automatic === undefined) return true
       const key = `${automatic.name} ${validity?.expiresMs}`
-      const untilMs = before.get(key) ?? nowMs + Math.min(PATIENCE_MS, lifetimeMs(validity) / 12)
-      this.patience.set(key, untilMs)
-      return !automatic.isUnderWay || untilMs <= nowMs
+      const deadlineMs =
+        previousDeadlines.get(key) ?? nowMs + Math.min(ORDER_GRACE_MS, lifetimeMs(validity) / 12)
+      this.graceDeadlines.set(key, deadlineMs)
+      return !automatic.isOrderPending || deadlineMs <= nowMs
     }
     const rank = ({ automatic }: ListedCertificate) => Number(automatic?.isConfigured === false)
     return all
       .filter(isOverdue)
-      .map((one) => Object.assign({ code: codeOf(one.validity, nowMs) }, one))
+      .map((certificate) =>
+        Object.assign({ code: getIssueCode(certificate.validity, nowMs) }, certificate),
+      )
       .sort(
         (a, b) =>
           rank(a) - rank(b) ||
@@ -161,13 +164,13 @@ export class CertificateList {
  * Returns the lowest of WARNING_DAYS that the certificate has reached, or undefined if it has
  * reached none.
  */
-export function warnedDays(validity: Validity, nowMs: number): number | undefined {
-  return WARNED_DAYS.findLast((days) => daysLeft(validity, nowMs) <= days)
+export function getWarningThreshold(validity: Validity, nowMs: number): number | undefined {
+  return WARNING_DAYS.findLast((days) => daysLeft(validity, nowMs) <= days)
 }
 
 /** Returns the time of the first expiry warning. */
-export function warnedFromMs(validity: Validity): number {
-  return Math.round(validity.expiresMs - WARNED_DAYS[0] * dayMs(validity))
+export function getFirstWarningMs(validity: Validity): number {
+  return Math.round(validity.expiresMs - WARNING_DAYS[0] * scaledDayMs(validity))
 }
 
 /**
@@ -175,11 +178,11 @@ export function warnedFromMs(validity: Validity): number {
  * expired, and 0 if there is no certificate.
  */
 export function daysLeft(validity: Validity | undefined, nowMs: number): number {
-  return validity === undefined ? 0 : (validity.expiresMs - nowMs) / dayMs(validity)
+  return validity === undefined ? 0 : (validity.expiresMs - nowMs) / scaledDayMs(validity)
 }
 
-function dayMs(validity: Validity): number {
-  return DAY_MS * Math.min(1, lifetimeMs(validity) / LIFETIME_MS)
+function scaledDayMs(validity: Validity): number {
+  return DAY_MS * Math.min(1, lifetimeMs(validity) / REFERENCE_LIFETIME_MS)
 }
 
 /** Returns Infinity if the lifetime is unknown. */
@@ -188,46 +191,53 @@ function lifetimeMs(validity: Validity | undefined): number {
   return Math.max(1, validity.expiresMs - validity.startsMs)
 }
 
-function codeOf(validity: Validity | undefined, nowMs: number): Trouble['code'] {
+function getIssueCode(validity: Validity | undefined, nowMs: number): CertificateIssue['code'] {
   if (validity === undefined) return 'certificate-missing'
   return validity.expiresMs <= nowMs ? 'certificate-expired' : 'certificate-expiring'
 }
 
-function placeOf({ port, file, automatic }: ListedCertificate): string {
-  const which = file ?? automatic?.source
-  return which === undefined ? port : `${port} ${which}`
+function formatLocation({ port, file, automatic }: ListedCertificate): string {
+  const origin = file ?? automatic?.source
+  return origin === undefined ? port : `${port} ${origin}`
 }
 
 /**
  * Converts issues to problems. The messages use absolute times, so that they are identical on all
  * nodes.
  */
-function faultsOf(troubles: readonly Trouble[]): Fault[] {
-  return groupsOf(troubles, (one) => `${one.code} ${placeOf(one)}`).map((group) => {
-    const [first] = group
-    const error = first.automatic?.error
-    const more = group.length > 1 ? ` (and ${group.length - 1} more)` : ''
-    const remedy = error === undefined ? first.remedy : `${first.remedy}. Last error: ${error}`
-    return { code: first.code, subject: placeOf(first), text: whatIsWrong(first) + more, remedy }
-  })
+function toFaults(issues: readonly CertificateIssue[]): Fault[] {
+  return groupBy(issues, (certificate) => `${certificate.code} ${formatLocation(certificate)}`).map(
+    (group) => {
+      const [first] = group
+      const error = first.automatic?.error
+      const more = group.length > 1 ? ` (and ${group.length - 1} more)` : ''
+      const remedy = error === undefined ? first.remedy : `${first.remedy}. Last error: ${error}`
+      return {
+        code: first.code,
+        subject: formatLocation(first),
+        text: describeIssue(first) + more,
+        remedy,
+      }
+    },
+  )
 }
 
-function whatIsWrong({ code, port, file, automatic, validity }: Trouble): string {
-  const whose = automatic?.name ?? `the ${port} port`
-  if (validity === undefined) return `there is no certificate for ${whose}`
-  const ended = validity.isRevoked === true ? 'was revoked' : 'expired'
-  const verb = code === 'certificate-expired' ? ended : 'expires'
+function describeIssue({ code, port, file, automatic, validity }: CertificateIssue): string {
+  const subject = automatic?.name ?? `the ${port} port`
+  if (validity === undefined) return `there is no certificate for ${subject}`
+  const expiredVerb = validity.isRevoked === true ? 'was revoked' : 'expired'
+  const verb = code === 'certificate-expired' ? expiredVerb : 'expires'
   const time = new Date(validity.expiresMs).toISOString()
-  return `the certificate ${file === undefined ? '' : `${file} `}for ${whose} ${verb} at ${time}`
+  return `the certificate ${file === undefined ? '' : `${file} `}for ${subject} ${verb} at ${time}`
 }
 
-function groupsOf<Item>(
+function groupBy<Item>(
   items: readonly Item[],
-  keyOf: (item: Item) => string,
+  getKey: (item: Item) => string,
 ): [Item, ...Item[]][] {
   const groups = new Map<string, [Item, ...Item[]]>()
   for (const item of items) {
-    const key = keyOf(item)
+    const key = getKey(item)
     if (groups.get(key)?.push(item) === undefined) groups.set(key, [item])
   }
   return [...groups.values()]

@@ -15,7 +15,7 @@ const endingIn = (days) => ({
 const failing = (name, days, isConfigured = false) => ({
   port: 'proxy',
   validity: endingIn(days),
-  automatic: { source: 'acme', name, tenantId: 'x', isConfigured, isUnderWay: false },
+  automatic: { source: 'acme', name, tenantId: 'x', isConfigured, isOrderPending: false },
 })
 
 /** Collects a node's events. `known` holds those already emitted by other nodes. */

@@ -1,9 +1,13 @@
 import { BoundedSet } from '../../std/bounded-map.ts'
-import { eventId, type EventBus } from '../events/event-bus.ts'
+import { deriveEventId, type EventBus } from '../events/event-bus.ts'
 import type { NewEvent } from '../events/event.ts'
-import { warnedDays, type CertificateList, type Trouble } from './certificate-list.ts'
+import {
+  getWarningThreshold,
+  type CertificateList,
+  type CertificateIssue,
+} from './certificate-list.ts'
 
-const CHECK_MS = 1_000
+const CHECK_INTERVAL_MS = 1_000
 const HOUR_MS = 3_600_000
 
 /**
@@ -13,31 +17,31 @@ const HOUR_MS = 3_600_000
 export const NAMES_PER_HOUR_MAX = 20
 
 /** Large enough to remember each event for as long as it could recur, which is months. */
-const REMEMBERED_MAX = 50_000
+const REPORTED_MAX = 50_000
 
 /** Emits events for certificates that expire soon, so that a failed renewal is noticed. */
 export class CertificateWatch {
   private readonly bus: EventBus
-  private readonly list: Pick<CertificateList, 'troubles'>
+  private readonly list: Pick<CertificateList, 'issues'>
   /** Whether any node has already emitted the event with this id. */
-  private readonly isKnown: (id: string) => boolean
-  private readonly reported = new BoundedSet<string>(REMEMBERED_MAX)
+  private readonly isAlreadyEmitted: (id: string) => boolean
+  private readonly reported = new BoundedSet<string>(REPORTED_MAX)
   private hour = { endsMs: 0, names: 0 }
   private timer: NodeJS.Timeout | undefined
 
   constructor(
     bus: EventBus,
-    list: Pick<CertificateList, 'troubles'>,
-    isKnown: (id: string) => boolean,
+    list: Pick<CertificateList, 'issues'>,
+    isAlreadyEmitted: (id: string) => boolean,
   ) {
     this.bus = bus
     this.list = list
-    this.isKnown = isKnown
+    this.isAlreadyEmitted = isAlreadyEmitted
   }
 
   start(): void {
     this.check()
-    this.timer = setInterval(() => this.check(), CHECK_MS).unref()
+    this.timer = setInterval(() => this.check(), CHECK_INTERVAL_MS).unref()
   }
 
   stop(): void {
@@ -47,14 +51,14 @@ export class CertificateWatch {
   private check(): void {
     const nowMs = performance.now()
     if (nowMs >= this.hour.endsMs) this.hour = { endsMs: nowMs + HOUR_MS, names: 0 }
-    for (const trouble of this.list.troubles()) {
-      const isAutomatic = trouble.automatic !== undefined
+    for (const issue of this.list.issues()) {
+      const isAutomatic = issue.automatic !== undefined
       if (isAutomatic && this.hour.names >= NAMES_PER_HOUR_MAX) continue
-      const event = this.newEventOf(trouble)
+      const event = this.buildNewEvent(issue)
       if (event === undefined) continue
       // Events emitted by other nodes count too, which makes the limit cluster-wide.
       if (isAutomatic) this.hour.names += 1
-      if (!this.isKnown(event.id)) this.bus.emit(event)
+      if (!this.isAlreadyEmitted(event.id)) this.bus.emit(event)
     }
   }
 
@@ -63,15 +67,17 @@ export class CertificateWatch {
    * restarts, so a receiver gets each of the three warnings once. For automatic certificates it is
    * also the same on all nodes.
    */
-  private newEventOf(trouble: Trouble): (NewEvent & { id: string }) | undefined {
-    const { port, file, automatic, validity } = trouble
-    const days = validity && warnedDays(validity, Date.now())
+  private buildNewEvent(issue: CertificateIssue): (NewEvent & { id: string }) | undefined {
+    const { port, file, automatic, validity } = issue
+    const days = validity && getWarningThreshold(validity, Date.now())
     if (validity === undefined || days === undefined) return undefined
-    const whose = automatic ? [automatic.name] : [this.bus.nodeId, port, ...(file ? [file] : [])]
-    const parts = [...whose, String(validity.expiresMs), String(days)]
+    const subjectParts = automatic
+      ? [automatic.name]
+      : [this.bus.nodeId, port, ...(file ? [file] : [])]
+    const parts = [...subjectParts, String(validity.expiresMs), String(days)]
     if (!this.reported.add(parts.join(' '))) return undefined
     const type = 'certificate.expiring'
-    const id = eventId(type, ...parts)
+    const id = deriveEventId(type, ...parts)
     const expires = new Date(validity.expiresMs).toISOString()
     if (automatic === undefined) {
       return { type, id, subject: port, data: { expires, ...(file && { file }) } }

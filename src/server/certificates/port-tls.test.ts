@@ -12,7 +12,7 @@ const ca = authority.pem
 /** Starts a server with `files` and additional certificates. It is closed after the test. */
 async function listen(tls: ServerTls): Promise<number> {
   const server = createServer(tls.serverOptions, (socket) => socket.end('hello'))
-  tls.keep(server)
+  tls.register(server)
   server.listen(0, '127.0.0.1')
   await new Promise((resolve) => server.once('listening', resolve))
   onTestFinished(() => void server.close())

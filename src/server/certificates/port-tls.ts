@@ -16,7 +16,7 @@ import {
   type CertificatePair,
 } from '../../net/tls/server-tls.ts'
 import { hasTls } from '../../net/tls/settings.ts'
-import { inPlace } from '../../net/tls/tls-error.ts'
+import { withSectionPrefix } from '../../net/tls/tls-error.ts'
 import { describeError } from '../../std/errors.ts'
 import { WindowCounter } from '../../std/window-counter.ts'
 import {
@@ -77,8 +77,8 @@ export interface UncertifiedHost {
 export interface CertificateProvider {
   readonly certificateFor: CertificateSource
   /** Called only in the primary process. */
-  listed(): readonly ListedCertificate[]
-  uncertified(listener: CertifiedListener): readonly UncertifiedHost[]
+  listCertificates(): readonly ListedCertificate[]
+  findUncertifiedHosts(listener: CertifiedListener): readonly UncertifiedHost[]
 }
 
 /** The node settings that refer to certificates. */
@@ -109,7 +109,7 @@ export class PortTls {
   private readonly logger: Logger
   private readonly failures: Family<Counter>
   private readonly ticketSecret: string
-  private readonly logged = new WindowCounter()
+  private readonly failureLogCounter = new WindowCounter()
 
   /** Throws a TlsError naming the port if a file is unusable. */
   constructor(config: PortTlsSettings, { logger, metrics, ticketSecret }: PortTlsOptions) {
@@ -117,7 +117,7 @@ export class PortTls {
     this.ticketSecret = ticketSecret
     const { client } = config.admin.tls
     this.client = new ClientTlsFiles(client, 'admin: tls: client', logger)
-    this.take(config, PORTS)
+    this.loadPorts(config, PORTS)
     for (const certificate of this.certificates) this.warnOfExpiry(certificate)
     this.failures = metrics.counterFamily(
       'piko_tls_handshake_failures_total',
@@ -142,11 +142,11 @@ export class PortTls {
       tls,
       challenges: {
         isPending: () => this.challenges?.isPending() === true,
-        certificateOf: (name) => this.challenges?.certificateOf(name),
+        getCertificate: (name) => this.challenges?.getCertificate(name),
       },
       handshakeFailed: ({ clientIp, reason }) => {
         this.failures.with(port).inc()
-        if (this.mayLog()) {
+        if (this.shouldLogFailure()) {
           this.logger.info('tls handshake failed', { port, 'client-ip': clientIp, reason })
         }
       },
@@ -155,22 +155,23 @@ export class PortTls {
 
   /** Lists the certificates loaded from files. `file` is set for entries in `certs`. */
   files(): { port: SecuredPort; file?: string; validity: Validity }[] {
-    return this.certificates.flatMap(({ tls: { certificate: validity }, ...place }) =>
-      validity === undefined ? [] : { ...place, validity },
+    return this.certificates.flatMap(({ tls: { certificate: validity }, ...location }) =>
+      validity === undefined ? [] : { ...location, validity },
     )
   }
 
   /** Lists all certificates that clients need, for the CertificateList. */
-  listed(): ListedCertificate[] {
-    const files = this.files().map((place) => {
-      const remedy = `renew or remove the files in ${place.port}.tls; nodes load new files immediately`
-      return Object.assign(place, { remedy })
+  listCertificates(): ListedCertificate[] {
+    const files = this.files().map((location) => {
+      const remedy =
+        `renew or remove the files in ${location.port}.tls; ` + 'nodes load new files immediately'
+      return Object.assign(location, { remedy })
     })
-    return [...files, ...this.providers.flatMap((provider) => provider.listed())]
+    return [...files, ...this.providers.flatMap((provider) => provider.listCertificates())]
   }
 
-  uncertified(listener: CertifiedListener): UncertifiedHost[] {
-    return this.providers.flatMap((provider) => provider.uncertified(listener))
+  findUncertifiedHosts(listener: CertifiedListener): UncertifiedHost[] {
+    return this.providers.flatMap((provider) => provider.findUncertifiedHosts(listener))
   }
 
   /**
@@ -178,10 +179,10 @@ export class PortTls {
    * during its last day, so that an automatic certificate is ready when it expires.
    */
   namesInFiles(port: SecuredPort): ReadonlySet<string> {
-    const lasting = this.certificates
-      .flatMap((one) => (one.port === port && one.tls.certificate) || [])
+    const unexpired = this.certificates
+      .flatMap((entry) => (entry.port === port && entry.tls.certificate) || [])
       .filter((certificate) => daysLeft(certificate, Date.now()) > 1)
-    return new Set(lasting.flatMap(({ names }) => Array.from(names)))
+    return new Set(unexpired.flatMap(({ names }) => Array.from(names)))
   }
 
   /** The client TLS configuration for connecting to other nodes' admin ports, if they use TLS. */
@@ -194,7 +195,7 @@ export class PortTls {
    * this process reports their expiry. Throws a TlsError if a file is unusable.
    */
   replace(config: PortTlsSettings): void {
-    this.take(config, ['proxy', 'upstream'])
+    this.loadPorts(config, ['proxy', 'upstream'])
   }
 
   /**
@@ -204,17 +205,17 @@ export class PortTls {
     for (const certificate of this.certificates) {
       try {
         if (certificate.tls.renew(Date.now())) {
-          this.logger.info('certificate renewed', aboutOf(certificate))
+          this.logger.info('certificate renewed', toLogFields(certificate))
         }
       } catch (error) {
-        const about = { ...aboutOf(certificate), reason: describeError(error) }
-        this.logger.error('certificate not renewed; the one before stays in use', about)
+        const logFields = { ...toLogFields(certificate), reason: describeError(error) }
+        this.logger.error('certificate not renewed; the one before stays in use', logFields)
       }
     }
   }
 
   /** Loads the certificates for the given ports atomically: if one fails, nothing changes. */
-  private take(config: PortTlsSettings, ports: readonly SecuredPort[]): void {
+  private loadPorts(config: PortTlsSettings, ports: readonly SecuredPort[]): void {
     const secured = ports.filter((port) => hasTls(config[port].tls))
     const loaded = secured.flatMap((port) => this.load(port, config[port].tls))
     const kept = this.certificates.filter(({ port }) => !ports.includes(port))
@@ -224,41 +225,46 @@ export class PortTls {
 
   private load(port: SecuredPort, files: PortFiles): PortCertificate[] {
     const { clientCas } = files
-    const further = files.certs.map((pair) => ({
+    const additional = files.certs.map((pair) => ({
       port,
       file: pair.cert,
-      tls: inPlace(
+      tls: withSectionPrefix(
         `${port}: tls: certs`,
         () => new ServerTls({ ...pair, clientCas, isNamed: true }),
       ),
     }))
     const store = new CertificateStore(
       () =>
-        [tls, ...further.map((other) => other.tls)].flatMap(({ certificate }) => certificate ?? []),
+        [tls, ...additional.map((other) => other.tls)].flatMap(
+          ({ certificate }) => certificate ?? [],
+        ),
       files.acme ? this.providers : [],
     )
     const tickets = { secret: this.ticketSecret, port }
-    const tls: ServerTls = inPlace(
+    const tls: ServerTls = withSectionPrefix(
       `${port}: tls`,
       () => new ServerTls(files, store.certificateFor, tickets),
     )
-    return [{ port, tls }, ...further]
+    return [{ port, tls }, ...additional]
   }
 
   private warnOfExpiry(certificate: PortCertificate): void {
-    const own = certificate.tls.certificate
-    if (own === undefined || own.expiresMs > Date.now()) return
-    this.logger.warn('certificate has expired', aboutOf(certificate))
+    const loadedCertificate = certificate.tls.certificate
+    if (loadedCertificate === undefined || loadedCertificate.expiresMs > Date.now()) return
+    this.logger.warn('certificate has expired', toLogFields(certificate))
   }
 
-  private mayLog(): boolean {
-    return this.logged.add(performance.now()) <= FAILURES_LOGGED_PER_SECOND
+  private shouldLogFailure(): boolean {
+    return this.failureLogCounter.add(performance.now()) <= FAILURES_LOGGED_PER_SECOND
   }
 }
 
-function aboutOf({ tls, ...place }: PortCertificate): Record<string, string> {
-  const own = tls.certificate
-  return { ...place, ...(own && { expires: new Date(own.expiresMs).toISOString() }) }
+function toLogFields({ tls, ...location }: PortCertificate): Record<string, string> {
+  const loadedCertificate = tls.certificate
+  return {
+    ...location,
+    ...(loadedCertificate && { expires: new Date(loadedCertificate.expiresMs).toISOString() }),
+  }
 }
 
 /** Looks up a port's certificate by host name, first in its files and then from the providers. */
@@ -278,11 +284,11 @@ export class CertificateStore {
    */
   readonly certificateFor: CertificateSource = async (name) => {
     const wildcard = name.replace(/^[^.]+/, '*')
-    const among = (files: readonly LoadedCertificate[]): CertificatePair | undefined =>
+    const findMatch = (files: readonly LoadedCertificate[]): CertificatePair | undefined =>
       files.find(({ names }) => names.has(name)) ?? files.find(({ names }) => names.has(wildcard))
     const [files, nowMs] = [this.files(), Date.now()]
-    let found = among(files.filter(({ expiresMs }) => expiresMs > nowMs))
-    for (const provider of this.providers) found ??= await provider.certificateFor(name)
-    return found ?? among(files)
+    let match = findMatch(files.filter(({ expiresMs }) => expiresMs > nowMs))
+    for (const provider of this.providers) match ??= await provider.certificateFor(name)
+    return match ?? findMatch(files)
   }
 }

@@ -9,7 +9,7 @@ import type { ConnectionValues } from './database-url.ts'
 const TIMEOUT_MS = 5_000
 
 /** `pg` gives this error no code, so only its message identifies it. */
-const NO_TLS = 'The server does not support SSL connections'
+const NO_TLS_MESSAGE = 'The server does not support SSL connections'
 
 /**
  * Opens a connection that satisfies every connection parameter, or rejects. `pg` is given resolved
@@ -18,23 +18,23 @@ const NO_TLS = 'The server does not support SSL connections'
  */
 export async function connect(
   values: ConnectionValues,
-  adopt: (client: Client) => void,
+  onClient: (client: Client) => void,
 ): Promise<Client> {
   const { default: pg } = await import('pg')
   const dial = async (ssl: ConnectionOptions | false): Promise<Client> => {
-    const client = new pg.Client(configOf(values, ssl))
-    adopt(client)
-    await logIn(client, values)
+    const client = new pg.Client(buildClientConfig(values, ssl))
+    onClient(client)
+    await authenticate(client, values)
     await checkSession(client, values)
     return client
   }
   const { sslmode = 'prefer' } = values
-  return dial(tlsOf(values)).catch(async (error: unknown) => {
-    const lacksTls = errorCode(error) === undefined && toError(error).message === NO_TLS
+  return dial(buildTlsOptions(values)).catch(async (error: unknown) => {
+    const lacksTls = errorCode(error) === undefined && toError(error).message === NO_TLS_MESSAGE
     if (!lacksTls) throw error
     if (sslmode === 'prefer' || sslmode === 'allow') return dial(false)
     const remedy = 'enable TLS on the database server: state_url or PGSSLMODE requires it'
-    throw new DatabaseError('no-tls', NO_TLS, remedy)
+    throw new DatabaseError('no-tls', NO_TLS_MESSAGE, remedy)
   })
 }
 
@@ -42,7 +42,7 @@ export async function connect(
  * Builds the TLS options, or returns false if TLS is disabled. Throws if a certificate, key or CRL
  * file cannot be read.
  */
-export function tlsOf(values: ConnectionValues): ConnectionOptions | false {
+export function buildTlsOptions(values: ConnectionValues): ConnectionOptions | false {
   const { sslmode, sslrootcert, sslcertmode } = values
   if (sslmode === 'disable') return false
   const read = (name: 'sslrootcert' | 'sslcrl' | 'sslcert' | 'sslkey') => {
@@ -50,11 +50,10 @@ export function tlsOf(values: ConnectionValues): ConnectionOptions | false {
     try {
       return path === undefined ? undefined : readFileSync(path, 'utf8')
     } catch (error) {
-      throw unmet(`the file of ${name} cannot be read (${errorCode(error)})`)
+      throw createRequirementError(`the file of ${name} cannot be read (${errorCode(error)})`)
     }
   }
-  const checksAuthority =
-    sslmode === 'require' ? sslrootcert !== undefined : sslmode === 'verify-ca'
+  const verifiesCaOnly = sslmode === 'require' ? sslrootcert !== undefined : sslmode === 'verify-ca'
   return {
     ca: read('sslrootcert'),
     // Split the file, because Node.js reads only the first CRL in a string.
@@ -63,12 +62,12 @@ export function tlsOf(values: ConnectionValues): ConnectionOptions | false {
     passphrase: values.sslpassword,
     minVersion: values.ssl_min_protocol_version as SecureVersion | undefined,
     maxVersion: values.ssl_max_protocol_version as SecureVersion | undefined,
-    rejectUnauthorized: checksAuthority || sslmode === 'verify-full',
-    ...(checksAuthority && { checkServerIdentity: () => undefined }),
+    rejectUnauthorized: verifiesCaOnly || sslmode === 'verify-full',
+    ...(verifiesCaOnly && { checkServerIdentity: () => undefined }),
   }
 }
 
-function configOf(values: ConnectionValues, ssl: ConnectionOptions | false): ClientConfig {
+function buildClientConfig(values: ConnectionValues, ssl: ConnectionOptions | false): ClientConfig {
   const { host, user, password, options, application_name, channel_binding = 'disable' } = values
   const config = {
     host,
@@ -96,36 +95,36 @@ function configOf(values: ConnectionValues, ssl: ConnectionOptions | false): Cli
  * whichever authentication method the server requests. These listeners run before those of `pg` and
  * close the socket before it can send a password with a forbidden method.
  */
-async function logIn(client: Client, values: ConnectionValues): Promise<void> {
+async function authenticate(client: Client, values: ConnectionValues): Promise<void> {
   const { connection } = client
-  const listed = values.require_auth?.split(',')
+  const authMethods = values.require_auth?.split(',')
   let refusal: Error | undefined
   let state: 'unasked' | 'proving' | 'done' = 'unasked'
   const refuse = (text: string) => {
-    refusal ??= unmet(text)
+    refusal ??= createRequirementError(text)
     connection.stream.destroy()
   }
-  const asked = (method: string, isBound = false) => {
+  const onAuthRequest = (method: string, hasChannelBinding = false) => {
     state = method === 'scram-sha-256' ? 'proving' : 'done'
-    const isAllowed = listed?.[0]?.startsWith('!')
-      ? !listed.includes(`!${method}`)
-      : (listed?.includes(method) ?? true)
+    const isAllowed = authMethods?.[0]?.startsWith('!')
+      ? !authMethods.includes(`!${method}`)
+      : (authMethods?.includes(method) ?? true)
     if (!isAllowed) refuse(`the server's login method is ${method}, which require_auth forbids`)
-    if (values.channel_binding === 'require' && !isBound) {
+    if (values.channel_binding === 'require' && !hasChannelBinding) {
       refuse(`channel_binding is required, and the server's login method ${method} has none`)
     }
   }
-  connection.on('authenticationCleartextPassword', () => asked('password'))
-  connection.on('authenticationMD5Password', () => asked('md5'))
+  connection.on('authenticationCleartextPassword', () => onAuthRequest('password'))
+  connection.on('authenticationMD5Password', () => onAuthRequest('md5'))
   connection.on('authenticationSASL', ({ mechanisms }: { readonly mechanisms: string[] }) => {
     const isEncrypted = connection.stream instanceof TLSSocket
-    asked('scram-sha-256', isEncrypted && mechanisms.includes('SCRAM-SHA-256-PLUS'))
+    onAuthRequest('scram-sha-256', isEncrypted && mechanisms.includes('SCRAM-SHA-256-PLUS'))
   })
   // `pg` verifies the server's SCRAM signature in this message and fails the connection on a
   // mismatch.
   connection.on('authenticationSASLFinal', () => void (state = 'done'))
   connection.on('authenticationOk', () => {
-    if (state === 'unasked') asked('none')
+    if (state === 'unasked') onAuthRequest('none')
     if (state === 'proving') refuse('the server has not proved that it knows the password')
   })
   await client.connect().catch((error: unknown) => {
@@ -134,7 +133,7 @@ async function logIn(client: Client, values: ConnectionValues): Promise<void> {
   if (refusal !== undefined) throw refusal
 }
 
-const SESSION = `
+const SESSION_QUERY = `
   SELECT current_setting('search_path') AS path, current_schema() AS schema,
          pg_is_in_recovery() AS is_standby,
          current_setting('transaction_read_only')::boolean AS is_read_only`
@@ -154,15 +153,15 @@ async function checkSession(client: Client, values: ConnectionValues): Promise<v
   const paths = options.matchAll(/(?:-c\s*|--)search[_-]path=((?:\\.|\S)*)/gi)
   const path = [...paths].at(-1)?.[1]
   if ((target ?? path ?? schema) === undefined) return
-  const session = (await client.query<SessionRow>(SESSION)).rows[0] as SessionRow
+  const session = (await client.query<SessionRow>(SESSION_QUERY)).rows[0] as SessionRow
   if (target === 'primary' ? session.is_standby : target === 'read-write' && session.is_read_only) {
     throw new DatabaseError('25006', `the server is read-only, and target_session_attrs=${target}`)
   }
-  const plain = (names: string) => names.replaceAll(/[\\"'\s]/g, '').toLowerCase()
-  if (path !== undefined && plain(path) !== plain(session.path)) {
+  const normalize = (names: string) => names.replaceAll(/[\\"'\s]/g, '').toLowerCase()
+  if (path !== undefined && normalize(path) !== normalize(session.path)) {
     const remedy =
       'remove search_path from options to keep using the existing tables; behind a ' +
-        'connection pooler, select a schema with ALTER ROLE … SET search_path'
+      'connection pooler, select a schema with ALTER ROLE … SET search_path'
     throw new DatabaseError('unmet', 'a pooler drops the search_path of options', remedy)
   }
   if (schema !== undefined && schema !== session.schema) {
@@ -171,6 +170,6 @@ async function checkSession(client: Client, values: ConnectionValues): Promise<v
   }
 }
 
-function unmet(text: string): DatabaseError {
+function createRequirementError(text: string): DatabaseError {
   return new DatabaseError('unmet', text, 'correct state_url, or the settings of the server')
 }

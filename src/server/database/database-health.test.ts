@@ -9,8 +9,8 @@ test.each([
 ])('DatabaseHealth: %s', (_, attempts, expected) => {
   const health = new DatabaseHealth()
   const seen = Array.from(attempts, (attempt, second) => {
-    if (attempt === 'x') health.failed(new Error('down'), 'db/piko', second * 1_000)
-    else health.succeeded(second * 1_000)
+    if (attempt === 'x') health.recordFailure(new Error('down'), 'db/piko', second * 1_000)
+    else health.recordSuccess(second * 1_000)
     return health.fault === undefined ? ' ' : '!'
   })
   expect(seen.join('')).toBe(expected)

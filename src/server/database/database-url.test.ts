@@ -38,8 +38,8 @@ test.each([
   ],
   [`${BASE}?sslmode=verify-full&ssl=true&dbname=piko`, 'db/piko', { sslmode: 'verify-full' }],
   [`${BASE}?sslmode=require&sslrootcert=system`, 'db/piko', { sslmode: 'verify-full' }],
-])('DatabaseUrl: accepts %s and logs it as %s', (url, place, values) => {
-  expect(new DatabaseUrl(url, {})).toMatchObject({ mistakes: [], warnings: [], place, values })
+])('DatabaseUrl: accepts %s and logs it as %s', (url, location, values) => {
+  expect(new DatabaseUrl(url, {})).toMatchObject({ errors: [], warnings: [], location, values })
 })
 
 test.each([
@@ -73,9 +73,9 @@ test.each([
   [`${BASE}?dbname=staging`, 'dbname is refused'],
   [`${BASE}?service=s3cret`, 'service is refused'],
 ])('DatabaseUrl: rejects %s without revealing the password', (url, reason) => {
-  const { mistakes, warnings } = new DatabaseUrl(url, {})
-  expect(mistakes).toEqual([expect.stringContaining(reason)])
-  expect([...mistakes, ...warnings].join()).not.toContain('cret')
+  const { errors, warnings } = new DatabaseUrl(url, {})
+  expect(errors).toEqual([expect.stringContaining(reason)])
+  expect([...errors, ...warnings].join()).not.toContain('cret')
 })
 
 test('DatabaseUrl: uses environment variables as defaults and names them in errors and warnings', () => {
@@ -86,7 +86,7 @@ test('DatabaseUrl: uses environment variables as defaults and names them in erro
   const odd = { PGSERVICE: 's', PGSSLMODE: 'no-verify', PGTZ: 'UTC' }
   const url = `${BASE}?pgbouncer=true&connect_timeout=9&lock_timeout=3s`
   expect(new DatabaseUrl(url, odd)).toMatchObject({
-    mistakes: [/variable PGSSLMODE is none of/, /variable PGSERVICE is refused/].map((text) =>
+    errors: [/variable PGSSLMODE is none of/, /variable PGSERVICE is refused/].map((text) =>
       expect.stringMatching(text),
     ),
     warnings: ['pgbouncer', 'connect_timeout', 'lock_timeout', 'PGTZ'].map((name) =>

@@ -1,23 +1,29 @@
 import { unescape } from 'node:querystring'
 import {
-  type Parameter,
+  type ParameterRule,
   type ParameterName,
   PARAMETERS,
   isParameterName,
-  unknownParameter,
+  getUnknownParameterRule,
 } from './url-parameters.ts'
 
-const USER = String.raw`postgres(?:ql)?://(?:(?<user>[^/?#:]*)(?::(?<password>[^/?#]*))?@)?`
+const USER_PATTERN = String.raw`postgres(?:ql)?://(?:(?<user>[^/?#:]*)(?::(?<password>[^/?#]*))?@)?`
 /** The host may be empty, because the `host` query parameter can supply it. */
-const HOST = String.raw`(?:\[(?<address>[^\]]+)\]|(?<host>[^/?#:@,]*))(?::(?<port>\d{1,5}))?`
-const PLACE = String.raw`(?<place>${HOST}(?:/(?<dbname>[^?#@]*))?)`
-const FORM = new RegExp(String.raw`^${USER}${PLACE}(?:\?(?<query>[^#]*))?$`)
+const HOST_REGEX = String.raw`(?:\[(?<address>[^\]]+)\]|(?<host>[^/?#:@,]*))(?::(?<port>\d{1,5}))?`
+const LOCATION_PATTERN = String.raw`(?<place>${HOST_REGEX}(?:/(?<dbname>[^?#@]*))?)`
+const URL_PATTERN = new RegExp(
+  String.raw`^${USER_PATTERN}${LOCATION_PATTERN}(?:\?(?<query>[^#]*))?$`,
+)
 
 const MALFORMED =
   'the URL is malformed; name one host, and percent-encode / ? # and % in the password'
 
 const AUTH_METHODS = ['password', 'md5', 'gss', 'sspi', 'scram-sha-256', 'oauth', 'none']
-const SURE_MODES: ReadonlySet<string | undefined> = new Set(['require', 'verify-ca', 'verify-full'])
+const TLS_REQUIRED_MODES: ReadonlySet<string | undefined> = new Set([
+  'require',
+  'verify-ca',
+  'verify-full',
+])
 
 export type ConnectionValues = Partial<Record<ParameterName, string>>
 
@@ -29,33 +35,33 @@ export class DatabaseUrl {
   /** The effective parameters. `sslmode` reflects other parameters that make it stricter. */
   readonly values: ConnectionValues = {}
   /** Validation errors that make the URL unusable. */
-  readonly mistakes: string[] = []
+  readonly errors: string[] = []
   /** Warnings about parameters that have no effect. */
   readonly warnings: string[] = []
   /** The host, port and database name, which are safe to log. */
-  readonly place: string = ''
+  readonly location: string = ''
   /** Labels for the parameters whose value came from an environment variable. */
   private readonly variables = new Map<ParameterName, string>()
 
   constructor(url: string, env: NodeJS.ProcessEnv = process.env) {
-    const parts = FORM.exec(url.trim())?.groups
+    const parts = URL_PATTERN.exec(url.trim())?.groups
     if (parts === undefined) {
-      this.mistakes.push(
+      this.errors.push(
         /^postgres(ql)?:\/\//.test(url) ? MALFORMED : 'the URL does not begin with postgres://',
       )
       return
     }
-    this.place = parts['place'] ?? ''
+    this.location = parts['place'] ?? ''
     parts['host'] ??= parts['address'] ?? ''
     for (const name of ['user', 'password', 'host', 'port', 'dbname'] as const) {
       if (parts[name]) this.values[name] = unescape(parts[name])
     }
-    const named = this.values.dbname ?? env['PGDATABASE']
+    const pathDatabase = this.values.dbname ?? env['PGDATABASE']
     this.readQuery(parts['query'] ?? '')
     this.readVariables(env)
-    this.settleTls()
-    this.checkPlace(named)
-    this.checkLogin()
+    this.resolveTlsMode()
+    this.validateLocation(pathDatabase)
+    this.validateAuth()
   }
 
   private readQuery(query: string): void {
@@ -65,63 +71,65 @@ export class DatabaseUrl {
       const [name = '', value = ''] = pair.split(/=(.*)/s).map((part) => unescape(part))
       // An apparent parameter name may be the rest of a password that has an unencoded ? or &.
       const isSecret = query.includes('@') || seen.has('password') || seen.has('sslpassword')
-      const isShown = isParameterName(name) || (!isSecret && /^[\w.-]{1,64}$/.test(name))
-      const label = isShown ? `the parameter ${name}` : `parameter number ${index + 1}`
-      if ((seen.get(name) ?? value) !== value) this.mistakes.push(`${label} is given twice`)
-      const swallowed = /[?;](\w+)=/.exec(pair)?.[1] ?? ''
-      if (isParameterName(swallowed)) this.mistakes.push(`${label} is not followed by &`)
+      const isSafeToShow = isParameterName(name) || (!isSecret && /^[\w.-]{1,64}$/.test(name))
+      const label = isSafeToShow ? `the parameter ${name}` : `parameter number ${index + 1}`
+      if ((seen.get(name) ?? value) !== value) this.errors.push(`${label} is given twice`)
+      const embeddedName = /[?;](\w+)=/.exec(pair)?.[1] ?? ''
+      if (isParameterName(embeddedName)) this.errors.push(`${label} is not followed by &`)
       if (!isParameterName(name) && pair.includes('@') && this.values.user === undefined) {
-        this.mistakes.push(MALFORMED)
+        this.errors.push(MALFORMED)
       }
       seen.set(name, value)
-      this.take(name, value, label)
+      this.applyParameter(name, value, label)
     }
   }
 
   private readVariables(env: NodeJS.ProcessEnv): void {
-    for (const [name, { variable }] of Object.entries<Parameter>(PARAMETERS)) {
+    for (const [name, { variable }] of Object.entries<ParameterRule>(PARAMETERS)) {
       const value = variable === undefined ? undefined : env[variable]
       if (!value || !isParameterName(name) || name in this.values) continue
       if (name === 'requiressl' && 'sslmode' in this.values) continue
       this.variables.set(name, `the variable ${variable}`)
-      this.take(name, value, this.labelOf(name))
+      this.applyParameter(name, value, this.getLabel(name))
     }
   }
 
-  private take(name: string, value: string, label: string): void {
-    const rule: Parameter = isParameterName(name) ? PARAMETERS[name] : unknownParameter(name)
-    const { values, form, refused, ignored } = rule
-    if (values?.includes(value) ?? form?.test(value) ?? (refused ?? ignored) === undefined) {
+  private applyParameter(name: string, value: string, label: string): void {
+    const rule: ParameterRule = isParameterName(name)
+      ? PARAMETERS[name]
+      : getUnknownParameterRule(name)
+    const { values, pattern, refused, ignored } = rule
+    if (values?.includes(value) ?? pattern?.test(value) ?? (refused ?? ignored) === undefined) {
       if (value !== '') this.values[name as ParameterName] = value
     } else if (ignored !== undefined) this.warnings.push(`${label} is ignored: ${ignored}`)
-    else if (refused !== undefined) this.mistakes.push(`${label} is refused: ${refused}`)
-    else this.mistakes.push(`${label} is none of ${values?.join(', ')}`)
+    else if (refused !== undefined) this.errors.push(`${label} is refused: ${refused}`)
+    else this.errors.push(`${label} is none of ${values?.join(', ')}`)
   }
 
   /**
    * Resolves the effective TLS mode. Where libpq lets the last of two conflicting parameters win,
    * this picks the stricter one.
    */
-  private settleTls(): void {
-    const { values, mistakes } = this
+  private resolveTlsMode(): void {
+    const { values, errors } = this
     if (
       (values.ssl !== undefined || values.requiressl === '1') &&
-      !SURE_MODES.has(values.sslmode)
+      !TLS_REQUIRED_MODES.has(values.sslmode)
     ) {
       values.sslmode = 'require'
     }
     if (values.sslmode === 'verify-ca' && (values.sslrootcert ?? 'system') === 'system') {
-      mistakes.push('sslmode=verify-ca needs a file as sslrootcert')
+      errors.push('sslmode=verify-ca needs a file as sslrootcert')
     }
     if (values.sslrootcert === 'system') {
       values.sslmode = 'verify-full'
       delete values.sslrootcert
     }
-    if (values.sslnegotiation === 'direct' && !SURE_MODES.has(values.sslmode)) {
-      mistakes.push(`${this.labelOf('sslnegotiation')} needs sslmode=require or stricter`)
+    if (values.sslnegotiation === 'direct' && !TLS_REQUIRED_MODES.has(values.sslmode)) {
+      errors.push(`${this.getLabel('sslnegotiation')} needs sslmode=require or stricter`)
     }
     if (values.sslcrl !== undefined && values.sslrootcert === undefined) {
-      mistakes.push(`${this.labelOf('sslcrl')} needs a file as sslrootcert`)
+      errors.push(`${this.getLabel('sslcrl')} needs a file as sslrootcert`)
     }
     // libpq never uses TLS on a Unix socket, regardless of `sslmode`.
     if (values.host?.startsWith('/') === true) values.sslmode = 'disable'
@@ -131,39 +139,39 @@ export class DatabaseUrl {
    * Validates the host, port and database. `pathDatabase` is the name from the URL path or
    * PGDATABASE.
    */
-  private checkPlace(named: string | undefined): void {
-    const { values, mistakes } = this
+  private validateLocation(pathDatabase: string | undefined): void {
+    const { values, errors } = this
     if (values.host?.includes(',') === true) {
-      mistakes.push(`${this.labelOf('host')} has several hosts; name one that leads to the primary`)
+      errors.push(`${this.getLabel('host')} has several hosts; name one that leads to the primary`)
     }
     const { port = '5432', dbname } = values
     if (!/^\d+$/.test(port) || Number(port) < 1 || Number(port) > 65_535) {
-      mistakes.push(`${this.labelOf('port')} is not one number from 1 to 65535`)
+      errors.push(`${this.getLabel('port')} is not one number from 1 to 65535`)
     }
     // 0.3.0 ignored `dbname`, so honouring it now would switch an existing cluster to different
     // tables.
-    if (dbname !== undefined && dbname !== (named || values.user)) {
-      mistakes.push(
+    if (dbname !== undefined && dbname !== (pathDatabase || values.user)) {
+      errors.push(
         'the parameter dbname is refused: it has never had an effect. Remove it to keep your ' +
           "tables; the URL's path names the database",
       )
     }
   }
 
-  private checkLogin(): void {
-    const { values, mistakes } = this
+  private validateAuth(): void {
+    const { values, errors } = this
     if (values.channel_binding === 'require' && values.sslmode === 'disable') {
-      mistakes.push(`${this.labelOf('channel_binding')} requires TLS, and this connection has none`)
+      errors.push(`${this.getLabel('channel_binding')} requires TLS, and this connection has none`)
     }
     const methods = values.require_auth?.split(',') ?? []
-    const sign = methods[0]?.startsWith('!') === true ? '!' : ''
-    if (!methods.every((method) => AUTH_METHODS.some((known) => method === sign + known))) {
+    const negation = methods[0]?.startsWith('!') === true ? '!' : ''
+    if (!methods.every((method) => AUTH_METHODS.some((name) => method === negation + name))) {
       const list = `a list of ${AUTH_METHODS.join(', ')}, all with or all without !`
-      mistakes.push(`${this.labelOf('require_auth')} is not ${list}`)
+      errors.push(`${this.getLabel('require_auth')} is not ${list}`)
     }
   }
 
-  private labelOf(name: ParameterName): string {
+  private getLabel(name: ParameterName): string {
     return this.variables.get(name) ?? `the parameter ${name}`
   }
 }

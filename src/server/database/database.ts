@@ -6,8 +6,8 @@ import { SerialQueue } from '../../std/serial-queue.ts'
 import { connect } from './connect.ts'
 import { DatabaseError } from './database-health.ts'
 import { DatabaseUrl } from './database-url.ts'
-import { claimTables, markOf } from './table-owner.ts'
-import { NO_OWNER, mendTables } from './table-schema.ts'
+import { claimTables, computeFingerprint } from './table-owner.ts'
+import { NO_OWNER, migrateTables } from './table-schema.ts'
 
 /**
  * The SQLSTATE codes for a deadlock and a serialization failure. The latter occurs if the default
@@ -15,7 +15,7 @@ import { NO_OWNER, mendTables } from './table-schema.ts'
  * is safe to retry.
  */
 const CONFLICT_CODES: ReadonlySet<string | undefined> = new Set(['40P01', '40001'])
-const TRIES_MAX = 50
+const ATTEMPTS_MAX = 50
 
 const DISK_FULL = '53100'
 
@@ -25,7 +25,7 @@ const DISK_FULL = '53100'
  * That commit needs no new page, so a series larger than `work_mem` spills 70 kB to a temporary
  * file to test for free disk space. See `LOCKS_IN_ORDER` for the table order.
  */
-const PROBE = `
+const WRITE_PROBE = `
   SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
   SET LOCAL lock_timeout = '3s';
   SET LOCAL work_mem = '64kB';
@@ -47,7 +47,7 @@ const PROBE = `
  * Inserts a 64 kB row and rolls it back. Needed because a table quota does not apply to temporary
  * files.
  */
-const PROBE_FOR_ROOM = `
+const DISK_SPACE_PROBE = `
   DO $$ BEGIN
     INSERT INTO piko_records SELECT '', '', -1, NULL, string_agg(md5(random()::text), '')
     FROM generate_series(1, 2000);
@@ -74,33 +74,35 @@ interface DatabaseOptions {
  */
 export class Database {
   private readonly url: SecretText
-  private readonly marks: readonly string[]
+  private readonly fingerprints: readonly string[]
   private readonly logger: Logger | undefined
   private readonly queue = new SerialQueue()
   private client: Client | undefined
   /** The error from the last statement, or undefined if it succeeded. */
-  private failure: Error | undefined
+  private lastError: Error | undefined
   /** Schema issues that the node could not repair. Probes do not retry the repair. */
-  private lacks: readonly string[] = []
-  private loggedLacks = ''
+  private schemaIssues: readonly string[] = []
+  private loggedIssues = ''
   /** Whether a write failed with a disk-full error and no probe has succeeded since. */
-  private isFull = false
+  private isDiskFull = false
   private isClosed = false
 
   constructor(url: SecretText, { secrets, logger }: DatabaseOptions = {}) {
     this.url = url
-    this.marks = (secrets ?? [undefined]).map((secret) => markOf(secret))
+    this.fingerprints = (secrets ?? [undefined]).map((secret) => computeFingerprint(secret))
     this.logger = logger
   }
 
   /** The host, port and database name, for logs. */
-  get place(): string {
-    return new DatabaseUrl(this.url.reveal()).place
+  get location(): string {
+    return new DatabaseUrl(this.url.reveal()).location
   }
 
   /** Runs a statement after all earlier ones have finished, and resolves with its rows. */
   async query<Row extends object>(text: string, values: unknown[] = []): Promise<readonly Row[]> {
-    return this.queue.run(async () => this.run(async (client) => rowsOf<Row>(client, text, values)))
+    return this.queue.run(async () =>
+      this.run(async (client) => queryWithRetry<Row>(client, text, values)),
+    )
   }
 
   /**
@@ -111,10 +113,10 @@ export class Database {
     text: string,
     values: unknown[] = [],
   ): Promise<readonly Row[]> {
-    if (this.failure !== undefined) throw this.failure
+    if (this.lastError !== undefined) throw this.lastError
     return this.queue.run(async () => {
-      if (this.failure !== undefined) throw this.failure
-      return this.run(async (client) => rowsOf<Row>(client, text, values))
+      if (this.lastError !== undefined) throw this.lastError
+      return this.run(async (client) => queryWithRetry<Row>(client, text, values))
     })
   }
 
@@ -122,8 +124,8 @@ export class Database {
    * Repairs the schema, and rejects if the tables belong to another cluster. Call this before
    * reading tables that may have been replaced.
    */
-  async inspect(): Promise<void> {
-    return this.queue.run(async () => this.run(async (client) => this.inspectWith(client, [])))
+  async ensureTables(): Promise<void> {
+    return this.queue.run(async () => this.run(async (client) => this.ensureTablesOn(client, [])))
   }
 
   /**
@@ -132,10 +134,12 @@ export class Database {
    */
   async probe(): Promise<void> {
     return this.queue.run(async () => {
-      await this.run(async (client) => this.inspectWith(client, this.lacks))
-      const text = this.isFull ? PROBE + PROBE_FOR_ROOM : PROBE
-      await this.run(async (client) => client.query(text)).finally(() => (this.failure = undefined))
-      this.isFull = false
+      await this.run(async (client) => this.ensureTablesOn(client, this.schemaIssues))
+      const text = this.isDiskFull ? WRITE_PROBE + DISK_SPACE_PROBE : WRITE_PROBE
+      await this.run(async (client) => client.query(text)).finally(
+        () => (this.lastError = undefined),
+      )
+      this.isDiskFull = false
     })
   }
 
@@ -147,26 +151,25 @@ export class Database {
   private async run<Result>(work: (client: Client) => Promise<Result>): Promise<Result> {
     try {
       const result = await work(this.client ?? (await this.open()))
-      this.failure = undefined
+      this.lastError = undefined
       return result
     } catch (error) {
-      this.failure = toError(error)
-      this.isFull ||= errorCode(error) === DISK_FULL
+      this.lastError = toError(error)
+      this.isDiskFull ||= errorCode(error) === DISK_FULL
       this.disconnect()
       throw error
     }
   }
 
   private async open(): Promise<Client> {
-    const { values, mistakes } = new DatabaseUrl(this.url.reveal())
-    if (mistakes.length > 0)
-      throw new DatabaseError('url', mistakes.join('; '), 'correct state_url')
-    const client = await connect(values, (dialing) => this.adopt(dialing))
-    await this.inspectWith(client, [])
+    const { values, errors } = new DatabaseUrl(this.url.reveal())
+    if (errors.length > 0) throw new DatabaseError('url', errors.join('; '), 'correct state_url')
+    const client = await connect(values, (newClient) => this.setClient(newClient))
+    await this.ensureTablesOn(client, [])
     return client
   }
 
-  private adopt(client: Client): void {
+  private setClient(client: Client): void {
     this.disconnect()
     if (this.isClosed) throw new Error('the node has stopped')
     this.client = client
@@ -176,15 +179,15 @@ export class Database {
     })
   }
 
-  private async inspectWith(client: Client, known: readonly string[]): Promise<void> {
-    this.lacks = await mendTables(client, known)
-    if (!this.lacks.includes(NO_OWNER)) await claimTables(client, this.marks)
-    const reason = this.lacks.join('; ')
-    if (reason !== '' && reason !== this.loggedLacks) {
+  private async ensureTablesOn(client: Client, knownIssues: readonly string[]): Promise<void> {
+    this.schemaIssues = await migrateTables(client, knownIssues)
+    if (!this.schemaIssues.includes(NO_OWNER)) await claimTables(client, this.fingerprints)
+    const reason = this.schemaIssues.join('; ')
+    if (reason !== '' && reason !== this.loggedIssues) {
       const remedy = 'start one node as the owner of the tables, connected to a writable database'
-      this.logger?.warn('the tables are not migrated', { database: this.place, reason, remedy })
+      this.logger?.warn('the tables are not migrated', { database: this.location, reason, remedy })
     }
-    this.loggedLacks = reason
+    this.loggedIssues = reason
   }
 
   private disconnect(): void {
@@ -197,16 +200,16 @@ export class Database {
   }
 }
 
-async function rowsOf<Row extends object>(
+async function queryWithRetry<Row extends object>(
   client: Client,
   text: string,
   values: unknown[],
 ): Promise<readonly Row[]> {
-  for (let tries = 1; ; tries++) {
+  for (let attempt = 1; ; attempt++) {
     try {
       return (await client.query<Row>(text, values)).rows
     } catch (error) {
-      if (!CONFLICT_CODES.has(errorCode(error)) || tries === TRIES_MAX) throw error
+      if (!CONFLICT_CODES.has(errorCode(error)) || attempt === ATTEMPTS_MAX) throw error
     }
   }
 }

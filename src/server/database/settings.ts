@@ -5,7 +5,7 @@ import type { Diagnostic } from '../../config/schema/section.ts'
 import { secret, text } from '../../config/schema/text-fields.ts'
 import type { SecretText } from '../../config/schema/secret-text.ts'
 import { describeError } from '../../std/errors.ts'
-import { tlsOf } from './connect.ts'
+import { buildTlsOptions } from './connect.ts'
 import { DatabaseUrl } from './database-url.ts'
 
 /** The settings for where a node persists its state. */
@@ -14,8 +14,8 @@ export const stateFields = {
     ifEmpty: 'harmless',
     help:
       'Directory where this node persists its state: tenants created at runtime, blocked ' +
-        'endpoints, revoked tokens and usage counters. Created if missing. Without this or ' +
-        'state_url, the state is lost once all nodes have stopped.',
+      'endpoints, revoked tokens and usage counters. Created if missing. Without this or ' +
+      'state_url, the state is lost once all nodes have stopped.',
   }),
   ...orFile(
     'stateUrl',
@@ -23,26 +23,29 @@ export const stateFields = {
       ifEmpty: 'harmless',
       followsFile: true,
       allowed: 'a URL, as in postgres://piko:password@db.internal/piko?sslmode=verify-full',
-      check: (url) => (url.isSet ? new DatabaseUrl(url.reveal()).mistakes[0] : undefined),
+      check: (url) => (url.isSet ? new DatabaseUrl(url.reveal()).errors[0] : undefined),
       help:
         'URL of a PostgreSQL database that stores the same state for all nodes, which then ' +
-          'need no state_dir. Traffic keeps flowing while the database is down.',
+        'need no state_dir. Traffic keeps flowing while the database is down.',
     }),
   ),
 }
 
 /** Yields a validation error if the node can neither use nor create `state_dir`. */
-export function* stateDirMistakes(stateDir: string): Generator<Diagnostic> {
+export function* validateStateDir(stateDir: string): Generator<Diagnostic> {
   if (stateDir === '') return
-  const wanted = resolve(stateDir)
-  let found = wanted
-  while (!existsSync(found) && dirname(found) !== found) found = dirname(found)
-  const refusal = (cause: string) => ({ at: 'state_dir', text: `state dir: ${found} ${cause}` })
+  const target = resolve(stateDir)
+  let existing = target
+  while (!existsSync(existing) && dirname(existing) !== existing) existing = dirname(existing)
+  const toDiagnostic = (cause: string) => ({
+    at: 'state_dir',
+    text: `state dir: ${existing} ${cause}`,
+  })
   try {
-    if (!statSync(found).isDirectory()) yield refusal('is not a directory')
-    else accessSync(found, found === wanted ? constants.X_OK : constants.W_OK)
+    if (!statSync(existing).isDirectory()) yield toDiagnostic('is not a directory')
+    else accessSync(existing, existing === target ? constants.X_OK : constants.W_OK)
   } catch {
-    yield refusal('is not writable by this user')
+    yield toDiagnostic('is not writable by this user')
   }
 }
 
@@ -55,9 +58,9 @@ export function* stateUrlWarnings(url: SecretText): Generator<Diagnostic> {
 }
 
 /** Yields a validation error if a file referenced by `state_url` cannot be read. */
-export function* stateUrlFileMistakes(url: SecretText): Generator<Diagnostic> {
+export function* validateStateUrlFiles(url: SecretText): Generator<Diagnostic> {
   try {
-    if (url.isSet) tlsOf(new DatabaseUrl(url.reveal()).values)
+    if (url.isSet) buildTlsOptions(new DatabaseUrl(url.reveal()).values)
   } catch (error) {
     yield { at: 'state_url', text: `state url: ${describeError(error)}` }
   }

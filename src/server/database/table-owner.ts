@@ -7,7 +7,7 @@ import { DatabaseError } from './database-health.ts'
 const READ_ONLY = '25006'
 
 /** Returns the fingerprint that identifies a secret in `piko_cluster` without revealing it. */
-export function markOf(secret: SecretText | undefined): string {
+export function computeFingerprint(secret: SecretText | undefined): string {
   if (secret?.isSet !== true) return 'no-secret'
   return createHmac('sha256', secret.reveal()).update('piko tables').digest('hex').slice(0, 32)
 }
@@ -22,30 +22,33 @@ export function markOf(secret: SecretText | undefined): string {
  * node that matches on a previous secret adds the current one, so ownership follows a secret
  * rotation.
  */
-export async function claimTables(client: ClientBase, marks: readonly string[]): Promise<void> {
-  const [own = ''] = marks
-  const read = async () => {
+export async function claimTables(
+  client: ClientBase,
+  fingerprints: readonly string[],
+): Promise<void> {
+  const [current = ''] = fingerprints
+  const readAndVerify = async () => {
     const { rows } = await client.query<{ readonly mark: string }>('SELECT mark FROM piko_cluster')
-    if (rows.length === 0 || rows.some(({ mark }) => marks.includes(mark))) return rows
+    if (rows.length === 0 || rows.some(({ mark }) => fingerprints.includes(mark))) return rows
     throw new DatabaseError(
       'other-cluster',
       'its tables belong to a cluster with another cluster.secret',
       'give this cluster its own database or schema. If it owns the tables, add the previous ' +
         'secret to cluster.previous_secrets, or take them over with: ' +
-        `TRUNCATE piko_cluster; INSERT INTO piko_cluster VALUES ('${own}')`,
+        `TRUNCATE piko_cluster; INSERT INTO piko_cluster VALUES ('${current}')`,
     )
   }
-  if ((await read()).some(({ mark }) => mark === own)) return
+  if ((await readAndVerify()).some(({ mark }) => mark === current)) return
   // The lock ensures that only one of two racing clusters wins. A multi-statement query cannot take
   // parameters, but interpolation is safe because a fingerprint has only letters, digits and
   // dashes.
   const claim = `
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
     LOCK piko_cluster IN EXCLUSIVE MODE;
-    INSERT INTO piko_cluster SELECT '${own}' FROM piko_cluster
-    HAVING count(*) = 0 OR bool_or(mark IN ('${marks.join("', '")}')) ON CONFLICT DO NOTHING`
+    INSERT INTO piko_cluster SELECT '${current}' FROM piko_cluster
+    HAVING count(*) = 0 OR bool_or(mark IN ('${fingerprints.join("', '")}')) ON CONFLICT DO NOTHING`
   await client.query(claim).catch((error: unknown) => {
     if (errorCode(error) !== READ_ONLY) throw error
   })
-  await read()
+  await readAndVerify()
 }

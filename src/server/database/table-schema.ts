@@ -1,7 +1,7 @@
 import type { ClientBase } from 'pg'
 import { errorCode } from '../../std/errors.ts'
 import { DatabaseError } from './database-health.ts'
-import { TRIGGERS, counterOf } from './table-triggers.ts'
+import { TRIGGERS, extractCounterSql } from './table-triggers.ts'
 
 /**
  * The schema version stored in `piko_format`. A release refuses tables with a higher version, so
@@ -11,32 +11,32 @@ import { TRIGGERS, counterOf } from './table-triggers.ts'
 const FORMAT = 1
 
 /** The advisory lock key: "piko" in ASCII. */
-const LOCK = 0x70_69_6b_6f
+const ADVISORY_LOCK_KEY = 0x70_69_6b_6f
 
-const FIRST_TABLES = `'piko_format', 'piko_head', 'piko_records', 'piko_usage'`
-const ALL_TABLES = `${FIRST_TABLES}, 'piko_cluster'`
+const BASE_TABLES = `'piko_format', 'piko_head', 'piko_records', 'piko_usage'`
+const ALL_TABLES = `${BASE_TABLES}, 'piko_cluster'`
 
 /**
  * SQL for the OID of the first schema on the search path that contains Piko's tables, or of the
  * first schema if none does.
  */
-const HOME = `(
+const SCHEMA_OID = `(
   SELECT space.oid FROM unnest(current_schemas(false)) WITH ORDINALITY path (name, place)
   JOIN pg_namespace space ON nspname = name
   ORDER BY NOT EXISTS (
-    SELECT FROM pg_class WHERE relnamespace = space.oid AND relname IN (${FIRST_TABLES})
+    SELECT FROM pg_class WHERE relnamespace = space.oid AND relname IN (${BASE_TABLES})
   ), place LIMIT 1)`
 
 /** Returns a SQL condition that is true if all the named tables or indexes exist. */
-const exist = (names: string): string => `(
+const allExist = (names: string): string => `(
   SELECT count(*) = cardinality(ARRAY[${names}]) FROM pg_class
-  WHERE relnamespace = ${HOME} AND relname IN (${names}))`
+  WHERE relnamespace = ${SCHEMA_OID} AND relname IN (${names}))`
 
 /** Selects grants to PUBLIC and to Supabase's API roles, which receive them by default. */
-const OPEN_GRANTS = `
+const PUBLIC_GRANTS = `
   SELECT DISTINCT relname, coalesce(quote_ident(rolname), 'PUBLIC') AS grantee
   FROM pg_class CROSS JOIN aclexplode(relacl) LEFT JOIN pg_roles role ON role.oid = grantee
-  WHERE relnamespace = ${HOME} AND relname IN (${ALL_TABLES}) AND grantee <> relowner
+  WHERE relnamespace = ${SCHEMA_OID} AND relname IN (${ALL_TABLES}) AND grantee <> relowner
     AND (grantee = 0 OR rolname IN ('anon', 'authenticated', 'service_role'))`
 
 /**
@@ -47,14 +47,14 @@ const OPEN_GRANTS = `
  */
 export const LOCKS_IN_ORDER = 'locks AS (SELECT FROM piko_records, piko_head)'
 
-const TOP_REVISION = '(SELECT coalesce(max(revision), 0) FROM piko_records)'
+const MAX_REVISION = '(SELECT coalesce(max(revision), 0) FROM piko_records)'
 
 /** A SQL condition: `piko_head` has exactly one row, and no record has a higher revision. */
-export const HEAD_IS_SOUND = `(
-  SELECT count(*) = 1 AND min(revision) >= ${TOP_REVISION} FROM piko_head)`
+export const HEAD_IS_VALID = `(
+  SELECT count(*) = 1 AND min(revision) >= ${MAX_REVISION} FROM piko_head)`
 
 /** Creates any missing tables with the 0.3.0 schema. The invariants below add their keys. */
-const CREATE = `
+const CREATE_TABLES = `
   CREATE TABLE IF NOT EXISTS piko_format (format integer NOT NULL);
   CREATE TABLE IF NOT EXISTS piko_head (revision bigint NOT NULL, since_ms bigint);
   ALTER TABLE piko_format REPLICA IDENTITY FULL;
@@ -86,11 +86,11 @@ const deduplicate = (table: string, order: string): string => `
 
 interface Invariant {
   /** The issue reported to the operator if the node cannot establish the invariant. */
-  readonly lack: string
+  readonly issue: string
   /** A SQL condition that is true if the invariant holds. */
-  readonly holds: string
+  readonly condition: string
   /** PL/pgSQL that establishes the invariant. The result must stay compatible with 0.3.0 nodes. */
-  readonly mend: string
+  readonly repair: string
 }
 
 export const NO_OWNER = 'the tables do not record which cluster owns them'
@@ -98,18 +98,18 @@ export const NO_OWNER = 'the tables do not record which cluster owns them'
 /** The schema invariants, in the order in which a node establishes them. */
 const INVARIANTS: readonly Invariant[] = [
   {
-    lack: 'piko_format does not have exactly one row',
-    holds: '(SELECT count(*) = 1 FROM piko_format)',
-    mend: `DELETE FROM piko_format; INSERT INTO piko_format VALUES (${FORMAT});`,
+    issue: 'piko_format does not have exactly one row',
+    condition: '(SELECT count(*) = 1 FROM piko_format)',
+    repair: `DELETE FROM piko_format; INSERT INTO piko_format VALUES (${FORMAT});`,
   },
   {
-    lack: 'piko_records is missing its unique constraints on id and revision',
-    holds: exist(`'piko_records_pkey', 'piko_records_revision_key'`),
-    mend: `
+    issue: 'piko_records is missing its unique constraints on id and revision',
+    condition: allExist(`'piko_records_pkey', 'piko_records_revision_key'`),
+    repair: `
       LOCK piko_head, piko_records;
-      ${deduplicate('piko_records', `${counterOf('record')} DESC`)}
+      ${deduplicate('piko_records', `${extractCounterSql('record')} DESC`)}
       UPDATE piko_records held SET revision = renumbered FROM (
-        SELECT id, greatest(${TOP_REVISION}, (SELECT max(revision) FROM piko_head))
+        SELECT id, greatest(${MAX_REVISION}, (SELECT max(revision) FROM piko_head))
                    + row_number() OVER () AS renumbered
         FROM piko_records
         WHERE revision IN (SELECT revision FROM piko_records GROUP BY 1 HAVING count(*) > 1)
@@ -122,36 +122,36 @@ const INVARIANTS: readonly Invariant[] = [
       END IF;`,
   },
   {
-    lack: 'piko_usage is missing its primary key',
-    holds: exist(`'piko_usage_pkey'`),
-    mend: `
+    issue: 'piko_usage is missing its primary key',
+    condition: allExist(`'piko_usage_pkey'`),
+    repair: `
       LOCK piko_usage;
       ${deduplicate('piko_usage', 'weight DESC, open_at_ms DESC NULLS FIRST')}
       ALTER TABLE piko_usage ADD PRIMARY KEY (id);`,
   },
   {
-    lack: 'piko_head does not have exactly one row, or is behind piko_records',
-    holds: HEAD_IS_SOUND,
-    mend: `
+    issue: 'piko_head does not have exactly one row, or is behind piko_records',
+    condition: HEAD_IS_VALID,
+    repair: `
       LOCK piko_head IN EXCLUSIVE MODE;
       WITH heads AS (DELETE FROM piko_head RETURNING *)
-      SELECT greatest(max(revision), ${TOP_REVISION}) AS revision, max(since_ms) AS since_ms
+      SELECT greatest(max(revision), ${MAX_REVISION}) AS revision, max(since_ms) AS since_ms
       INTO item FROM heads;
       INSERT INTO piko_head VALUES (item.revision, item.since_ms);`,
   },
   {
-    lack: 'the single-row indexes on piko_head and piko_format are missing',
-    holds: exist(`'piko_head_one_row', 'piko_format_one_row'`),
-    mend: `
+    issue: 'the single-row indexes on piko_head and piko_format are missing',
+    condition: allExist(`'piko_head_one_row', 'piko_format_one_row'`),
+    repair: `
       CREATE UNIQUE INDEX IF NOT EXISTS piko_head_one_row ON piko_head ((true));
       CREATE UNIQUE INDEX IF NOT EXISTS piko_format_one_row ON piko_format ((true));`,
   },
   {
-    lack: NO_OWNER,
-    holds: exist(`'piko_cluster', 'piko_cluster_pkey'`),
+    issue: NO_OWNER,
+    condition: allExist(`'piko_cluster', 'piko_cluster_pkey'`),
     // Copy the grants from `piko_head` to the new table, so that nodes with a restricted user keep
     // working.
-    mend: `
+    repair: `
       CREATE TABLE IF NOT EXISTS piko_cluster (mark text NOT NULL);
       ALTER TABLE piko_cluster ADD PRIMARY KEY (mark);
       FOR item IN
@@ -162,18 +162,18 @@ const INVARIANTS: readonly Invariant[] = [
       END LOOP;`,
   },
   {
-    lack: 'the triggers for restoring a dump while nodes are running are missing',
-    holds: `(
+    issue: 'the triggers for restoring a dump while nodes are running are missing',
+    condition: `(
       SELECT count(*) = ${TRIGGERS.count} FROM pg_trigger JOIN pg_class held ON held.oid = tgrelid
-      WHERE relnamespace = ${HOME} AND relname IN (${ALL_TABLES})
+      WHERE relnamespace = ${SCHEMA_OID} AND relname IN (${ALL_TABLES})
         AND tgname IN (${TRIGGERS.names}))`,
-    mend: TRIGGERS.create,
+    repair: TRIGGERS.create,
   },
   {
-    lack: 'PUBLIC or a Supabase API role has privileges on the tables',
-    holds: `NOT EXISTS (${OPEN_GRANTS})`,
-    mend: `
-      FOR item IN ${OPEN_GRANTS} LOOP
+    issue: 'PUBLIC or a Supabase API role has privileges on the tables',
+    condition: `NOT EXISTS (${PUBLIC_GRANTS})`,
+    repair: `
+      FOR item IN ${PUBLIC_GRANTS} LOOP
         EXECUTE format('REVOKE ALL ON %I FROM %s CASCADE', item.relname, item.grantee);
       END LOOP;`,
   },
@@ -184,29 +184,29 @@ const INVARIANTS: readonly Invariant[] = [
  * frozen node holds no locks. If several nodes start together, the others wait for the advisory
  * lock and then find nothing to do.
  */
-const MEND = `
+const MIGRATION = `
   SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
   SET LOCAL lock_timeout = '3s';
-  SELECT pg_advisory_xact_lock(${LOCK});
-  SELECT set_config('search_path', coalesce(${HOME}::regnamespace::text, ''), true);
+  SELECT pg_advisory_xact_lock(${ADVISORY_LOCK_KEY});
+  SELECT set_config('search_path', coalesce(${SCHEMA_OID}::regnamespace::text, ''), true);
   DO $mend$ DECLARE item record; BEGIN
-    IF NOT ${exist(FIRST_TABLES)} THEN ${CREATE} END IF;
+    IF NOT ${allExist(BASE_TABLES)} THEN ${CREATE_TABLES} END IF;
     IF EXISTS (SELECT FROM piko_format WHERE format > ${FORMAT}) THEN RETURN; END IF;
     ${INVARIANTS.map(
-      ({ holds, mend }) => `
+      ({ condition, repair }) => `
       BEGIN
-        IF NOT ${holds} THEN ${mend} END IF;
+        IF NOT ${condition} THEN ${repair} END IF;
       EXCEPTION WHEN insufficient_privilege OR undefined_table THEN NULL;
       END;`,
     ).join('')}
   END $mend$`
 
-const SURVEY = `
+const INSPECT_SCHEMA = `
   WITH ${LOCKS_IN_ORDER}
-  SELECT (SELECT max(format) FROM piko_format) AS format, ${exist(FIRST_TABLES)} AS is_there,
-         ARRAY[${INVARIANTS.map(({ holds }) => holds).join(', ')}] AS holds`
+  SELECT (SELECT max(format) FROM piko_format) AS format, ${allExist(BASE_TABLES)} AS is_there,
+         ARRAY[${INVARIANTS.map(({ condition }) => condition).join(', ')}] AS holds`
 
-interface SurveyRow {
+interface InspectionRow {
   readonly format: number | null
   readonly is_there: boolean
   readonly holds: readonly boolean[]
@@ -217,7 +217,7 @@ const UNDEFINED_TABLE = '42P01'
  * The SQLSTATE codes for a read-only transaction and a full disk. Nodes can still read in both
  * cases.
  */
-const UNWRITABLE: ReadonlySet<string | undefined> = new Set(['25006', '53100'])
+const UNWRITABLE_CODES: ReadonlySet<string | undefined> = new Set(['25006', '53100'])
 
 /**
  * Creates, migrates or repairs the tables. Resolves with the issues that remain because the
@@ -227,32 +227,32 @@ const UNWRITABLE: ReadonlySet<string | undefined> = new Set(['25006', '53100'])
  * The migration inspects the actual schema rather than a version number, because a restore can
  * bring back an earlier release's tables at any time, or be incomplete.
  */
-export async function mendTables(
+export async function migrateTables(
   client: ClientBase,
-  known: readonly string[],
+  knownIssues: readonly string[],
 ): Promise<readonly string[]> {
-  const lacks = await survey(client)
-  if (lacks?.length === 0 || lacks?.join() === known.join()) return lacks
+  const issues = await findSchemaIssues(client)
+  if (issues?.length === 0 || issues?.join() === knownIssues.join()) return issues
   try {
-    await client.query(MEND)
+    await client.query(MIGRATION)
   } catch (error) {
-    if (lacks === undefined || !UNWRITABLE.has(errorCode(error))) throw error
+    if (issues === undefined || !UNWRITABLE_CODES.has(errorCode(error))) throw error
   }
-  const left = await survey(client)
-  if (left === undefined) throw new Error('the tables were dropped')
-  return left
+  const remaining = await findSchemaIssues(client)
+  if (remaining === undefined) throw new Error('the tables were dropped')
+  return remaining
 }
 
 /** Returns the violated invariants, or undefined if a table is missing. */
-async function survey(client: ClientBase): Promise<readonly string[] | undefined> {
-  const found = await client.query<SurveyRow>(SURVEY).catch((error: unknown) => {
+async function findSchemaIssues(client: ClientBase): Promise<readonly string[] | undefined> {
+  const result = await client.query<InspectionRow>(INSPECT_SCHEMA).catch((error: unknown) => {
     if (errorCode(error) !== UNDEFINED_TABLE) throw error
   })
-  const row = found?.rows[0]
+  const row = result?.rows[0]
   if (row === undefined || !row.is_there) return undefined
   if ((row.format ?? 0) > FORMAT) {
     const text = `the tables have format ${row.format}, and this release reads format ${FORMAT}`
     throw new DatabaseError('newer-format', text, 'upgrade to the release that created the tables')
   }
-  return INVARIANTS.filter((_, index) => row.holds[index] !== true).map(({ lack }) => lack)
+  return INVARIANTS.filter((_, index) => row.holds[index] !== true).map(({ issue }) => issue)
 }

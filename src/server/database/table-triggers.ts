@@ -8,7 +8,7 @@ const IN_RESTORE = `current_setting('search_path') = ''`
  * Returns SQL that extracts the version counter from a serialized record. A cast to `json` would
  * fail if the record contains a NUL.
  */
-export const counterOf = (record: string): string =>
+export const extractCounterSql = (record: string): string =>
   `coalesce(substring(${record} FROM ',"counter":([0-9]+)')::numeric, 0)`
 
 /**
@@ -16,7 +16,7 @@ export const counterOf = (record: string): string =>
  * A dump contains `piko_cluster` before the other tables, so its fingerprints identify the cluster
  * that the following rows belong to. A 0.3.0 dump has no fingerprints.
  */
-const FUNCTION = `
+const MERGE_FUNCTION = `
   CREATE OR REPLACE FUNCTION piko_merge() RETURNS trigger
   LANGUAGE plpgsql SET search_path = pg_catalog AS $merge$
   DECLARE
@@ -61,21 +61,26 @@ const FUNCTION = `
       NEW.revision := 1 + greatest(0, head, (
         SELECT revision FROM piko_records ORDER BY revision DESC LIMIT 1));
       DELETE FROM piko_records WHERE id = NEW.id
-        AND ${counterOf('record')} < ${counterOf('NEW.record')};
+        AND ${extractCounterSql('record')} < ${extractCounterSql('NEW.record')};
       IF EXISTS (SELECT FROM piko_records WHERE id = NEW.id) THEN RETURN NULL; END IF;
     END IF;
     RETURN NEW;
   END $merge$;`
 
 const TABLES = ['piko_cluster', 'piko_format', 'piko_head', 'piko_records', 'piko_usage']
-const EDITED = 'NEW.revision = OLD.revision AND NEW.record <> OLD.record'
+const IS_MANUAL_EDIT = 'NEW.revision = OLD.revision AND NEW.record <> OLD.record'
 
-const LIST: readonly (readonly [name: string, event: string, table: string, when: string])[] = [
+const DEFINITIONS: readonly (readonly [
+  name: string,
+  event: string,
+  table: string,
+  when: string,
+])[] = [
   ...TABLES.map((table) => {
     return ['piko_restore', 'BEFORE INSERT', table, `ROW WHEN (${IN_RESTORE})`] as const
   }),
   ['piko_restored', 'AFTER INSERT', 'piko_records', `STATEMENT WHEN (${IN_RESTORE})`],
-  ['piko_edit', 'BEFORE UPDATE', 'piko_records', `ROW WHEN (${EDITED})`],
+  ['piko_edit', 'BEFORE UPDATE', 'piko_records', `ROW WHEN (${IS_MANUAL_EDIT})`],
 ]
 
 /**
@@ -89,11 +94,11 @@ const LIST: readonly (readonly [name: string, event: string, table: string, when
  * nodes notice corruption while they still hold the record.
  */
 export const TRIGGERS = {
-  count: LIST.length,
-  names: [...new Set(LIST.map(([name]) => `'${name}'`))].join(', '),
+  count: DEFINITIONS.length,
+  names: [...new Set(DEFINITIONS.map(([name]) => `'${name}'`))].join(', '),
   create:
-    FUNCTION +
-    LIST.map(
+    MERGE_FUNCTION +
+    DEFINITIONS.map(
       ([name, event, table, when]) => `
       DROP TRIGGER IF EXISTS ${name} ON ${table};
       CREATE TRIGGER ${name} ${event} ON ${table} FOR EACH ${when} EXECUTE PROCEDURE piko_merge();`,

@@ -2,7 +2,7 @@
  * How Piko handles a `state_url` parameter. `refused` and `ignored` hold the reason shown to the
  * user.
  */
-export interface Parameter {
+export interface ParameterRule {
   /** The environment variable that supplies the value if the URL does not. */
   readonly variable?: string
   /** The supported values. Other values are rejected, or ignored if `ignored` is set. */
@@ -10,16 +10,16 @@ export interface Parameter {
   /**
    * A pattern for the supported values, used instead of `values` when there are too many to list.
    */
-  readonly form?: RegExp
+  readonly pattern?: RegExp
   readonly refused?: string
   readonly ignored?: string
 }
 
 const TLS_VERSIONS = ['TLSv1', 'TLSv1.1', 'TLSv1.2', 'TLSv1.3']
 const NO_KERBEROS = 'Piko has no Kerberos'
-const NO_METHOD = 'Piko logs in with a password or a certificate'
-const MILLISECONDS = { form: /^\d+$/, ignored: 'the value is not a number of milliseconds' }
-const POLLS = 'Piko polls the database with a fixed 5 s timeout'
+const UNSUPPORTED_AUTH_REASON = 'Piko logs in with a password or a certificate'
+const MILLISECONDS = { pattern: /^\d+$/, ignored: 'the value is not a number of milliseconds' }
+const FIXED_TIMEOUT_REASON = 'Piko polls the database with a fixed 5 s timeout'
 
 /**
  * All libpq parameters, plus a few from other drivers. A parameter that affects security or the
@@ -85,21 +85,25 @@ export const PARAMETERS = {
   replication: { variable: 'PGREPLICATION', refused: 'Piko needs an ordinary connection' },
   krbsrvname: { variable: 'PGKRBSRVNAME', refused: NO_KERBEROS },
   gsslib: { variable: 'PGGSSLIB', refused: NO_KERBEROS },
-  scram_client_key: { refused: NO_METHOD },
-  scram_server_key: { refused: NO_METHOD },
-  oauth_issuer: { refused: NO_METHOD },
-  oauth_client_id: { refused: NO_METHOD },
-  oauth_client_secret: { refused: NO_METHOD },
-  oauth_scope: { refused: NO_METHOD },
+  scram_client_key: { refused: UNSUPPORTED_AUTH_REASON },
+  scram_server_key: { refused: UNSUPPORTED_AUTH_REASON },
+  oauth_issuer: { refused: UNSUPPORTED_AUTH_REASON },
+  oauth_client_id: { refused: UNSUPPORTED_AUTH_REASON },
+  oauth_client_secret: { refused: UNSUPPORTED_AUTH_REASON },
+  oauth_scope: { refused: UNSUPPORTED_AUTH_REASON },
 
-  connect_timeout: { variable: 'PGCONNECT_TIMEOUT', values: ['5'], ignored: POLLS },
-  keepalives: { ignored: POLLS },
-  keepalives_idle: { ignored: POLLS },
-  keepalives_interval: { ignored: POLLS },
-  keepalives_count: { ignored: POLLS },
-  tcp_user_timeout: { ignored: POLLS },
+  connect_timeout: { variable: 'PGCONNECT_TIMEOUT', values: ['5'], ignored: FIXED_TIMEOUT_REASON },
+  keepalives: { ignored: FIXED_TIMEOUT_REASON },
+  keepalives_idle: { ignored: FIXED_TIMEOUT_REASON },
+  keepalives_interval: { ignored: FIXED_TIMEOUT_REASON },
+  keepalives_count: { ignored: FIXED_TIMEOUT_REASON },
+  tcp_user_timeout: { ignored: FIXED_TIMEOUT_REASON },
   client_encoding: { variable: 'PGCLIENTENCODING', values: ['UTF8'], ignored: 'Piko uses UTF8' },
-  sslcompression: { variable: 'PGSSLCOMPRESSION', values: ['0'], ignored: 'Piko does not use TLS compression' },
+  sslcompression: {
+    variable: 'PGSSLCOMPRESSION',
+    values: ['0'],
+    ignored: 'Piko does not use TLS compression',
+  },
   load_balance_hosts: {
     variable: 'PGLOADBALANCEHOSTS',
     values: ['disable'],
@@ -110,12 +114,15 @@ export const PARAMETERS = {
     values: ['3.0'],
     ignored: 'Piko uses protocol version 3.0',
   },
-  servicefile: { variable: 'PGSERVICEFILE', ignored: 'Piko does not read connection service files' },
+  servicefile: {
+    variable: 'PGSERVICEFILE',
+    ignored: 'Piko does not read connection service files',
+  },
   sysconfdir: { variable: 'PGSYSCONFDIR', ignored: 'Piko does not read connection service files' },
   datestyle: { variable: 'PGDATESTYLE', ignored: 'Piko stores times as numbers' },
   timezone: { variable: 'PGTZ', ignored: 'Piko stores times as numbers' },
   geqo: { variable: 'PGGEQO', ignored: "Piko's queries are too simple to need it" },
-} as const satisfies Readonly<Record<string, Parameter>>
+} as const satisfies Readonly<Record<string, ParameterRule>>
 
 export type ParameterName = keyof typeof PARAMETERS
 
@@ -124,12 +131,12 @@ export function isParameterName(name: string): name is ParameterName {
 }
 
 /** Patterns that catch sensitive parameters of other drivers, and misspelled ones. */
-const SECURITY = /ssl|tls|cert|crypt|auth|gss|krb|channel|pass|user|role/i
-const PLACE = /session|schema|path|option|host|port$|sock(et)?$|^db|database/i
+const SECURITY_PATTERN = /ssl|tls|cert|crypt|auth|gss|krb|channel|pass|user|role/i
+const LOCATION_PATTERN = /session|schema|path|option|host|port$|sock(et)?$|^db|database/i
 
 /** Returns the rule for a parameter that is not in PARAMETERS. */
-export function unknownParameter(name: string): Parameter {
-  return SECURITY.test(name) || PLACE.test(name)
+export function getUnknownParameterRule(name: string): ParameterRule {
+  return SECURITY_PATTERN.test(name) || LOCATION_PATTERN.test(name)
     ? { refused: 'libpq does not know it, and it may concern security or the place of the tables' }
     : { ignored: 'it is not a libpq parameter' }
 }

@@ -1,9 +1,9 @@
 import type { Socket } from 'node:net'
 import type { LocalReply } from '../../net/http/local-reply.ts'
-import { PerTurnQueue, throttled } from '../../net/limits/per-turn-queue.ts'
+import { PacedQueue, scheduleThrottled } from '../../net/limits/paced-queue.ts'
 import type { Ticking } from '../../net/loop/coarse-timer.ts'
 import { InFlightSet } from '../../net/loop/in-flight-set.ts'
-import type { TurnFlush } from '../../net/loop/turn-flush.ts'
+import type { BatchFlusher } from '../../net/loop/batch-flusher.ts'
 import type { ClientRequest } from '../../net/edge/client-request.ts'
 import type { Http1Connection, Http1Handler } from '../../net/edge/http1-connection.ts'
 import { Http1Connections } from '../../net/edge/http1-connections.ts'
@@ -28,17 +28,17 @@ export interface ConnectionSettings {
 }
 
 export interface ClientConnectionsHandler
-  extends Pick<Http1Handler, 'upgrade' | 'malformed' | 'endless'>, Http2ConnectionHandler {
+  extends Pick<Http1Handler, 'upgrade' | 'malformed' | 'headFlooded'>, Http2ConnectionHandler {
   /** Called for each HTTP/1.1 or HTTP/2 request. */
   request(request: ClientRequest): void
   /** Returns the reply for a request head that timed out. */
-  late(socket: Socket): LocalReply
+  headTimedOut(socket: Socket): LocalReply
 }
 
 export interface ClientConnectionsOptions {
   readonly settings: ConnectionSettings
   readonly memory: UploadMemory
-  readonly turn: TurnFlush
+  readonly turn: BatchFlusher
   readonly clients: Http2ConnectionOptions['clients']
   readonly isLeaving: () => boolean
   readonly handler: ClientConnectionsHandler
@@ -51,36 +51,48 @@ export class ClientConnections implements Ticking {
   private readonly http1: Http1Connections
   private readonly http2: Http2Connections
 
-  constructor({ settings, memory, turn, clients, isLeaving, handler }: ClientConnectionsOptions) {
+  constructor({
+    settings,
+    memory,
+    turn: flusher,
+    clients,
+    isLeaving,
+    handler,
+  }: ClientConnectionsOptions) {
     this.memory = memory
     this.settings = settings
     // Spread the timeouts over event-loop iterations: thousands of heads can time out together, and
     // their clients reconnect immediately.
-    const late = new PerTurnQueue((connection: Http1Connection) => {
-      if (connection.isReadingHead) connection.replyAndClose(handler.late(connection.socket))
-    }, throttled)
+    const timedOutHeads = new PacedQueue((connection: Http1Connection) => {
+      if (connection.isReadingHead)
+        connection.replyAndClose(handler.headTimedOut(connection.socket))
+    }, scheduleThrottled)
     this.http1 = new Http1Connections({
       headBytesMax: settings.http.maxHeaderBytes,
-      headMs: () => this.settings.http.readHeaderTimeoutMs,
-      idleMs: () => this.settings.http.idleTimeoutMs,
+      headTimeoutMs: () => this.settings.http.readHeaderTimeoutMs,
+      idleTimeoutMs: () => this.settings.http.idleTimeoutMs,
       isLeaving,
-      turn,
-      shareOf: clients.shareOf,
-      heads: new InFlightSet(),
+      flusher,
+      getQuota: clients.shareOf,
+      pendingHeads: new InFlightSet(),
       handler: {
         request: (request) => handler.request(request),
         upgrade: (request) => handler.upgrade(request),
         malformed: (refused) => handler.malformed(refused),
-        late: (connection) => late.enqueue(connection),
-        endless: (socket) => handler.endless(socket),
+        headTimedOut: (connection) => timedOutHeads.enqueue(connection),
+        headFlooded: (socket) => handler.headFlooded(socket),
       },
     })
-    this.http2 = new Http2Connections(http2Limits(settings, memory), { turn, clients, handler })
+    this.http2 = new Http2Connections(toHttp2Limits(settings, memory), {
+      turn: flusher,
+      clients,
+      handler,
+    })
   }
 
   configure(settings: ConnectionSettings): void {
     this.settings = settings
-    this.http2.configure(http2Limits(settings, this.memory))
+    this.http2.configure(toHttp2Limits(settings, this.memory))
   }
 
   readonly acceptHttp1 = (socket: Socket): void => this.http1.accept(socket)
@@ -93,7 +105,7 @@ export class ClientConnections implements Ticking {
 
   /** Returns the sockets of HTTP/1.1 clients that are waiting for a response. */
   responding(): Iterable<Socket> {
-    return this.http1.responding()
+    return this.http1.respondingSockets()
   }
 
   /** Whether a request is in flight on an HTTP/1.1 connection. */
@@ -133,16 +145,16 @@ export class ClientConnections implements Ticking {
   }
 }
 
-function http2Limits({ http, http2 }: ConnectionSettings, memory: UploadMemory): Http2Limits {
+function toHttp2Limits({ http, http2 }: ConnectionSettings, memory: UploadMemory): Http2Limits {
   return {
     ...memory,
     maxConcurrentStreams: http2.maxConcurrentStreams,
     maxResets: http2.maxResets,
     headBytesMax: http.maxHeaderBytes,
-    fieldsMax: http.maxHeaders,
-    headMs: http.readHeaderTimeoutMs,
-    idleMs: http.idleTimeoutMs,
-    writeMs: http.writeTimeoutMs,
-    takesWebSockets: http2.websocket,
+    headersMax: http.maxHeaders,
+    headTimeoutMs: http.readHeaderTimeoutMs,
+    idleTimeoutMs: http.idleTimeoutMs,
+    writeTimeoutMs: http.writeTimeoutMs,
+    allowsWebSockets: http2.websocket,
   }
 }

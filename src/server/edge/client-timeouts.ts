@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import type { CoarseTimer, Ticking } from '../../net/loop/coarse-timer.ts'
-import { bodyPace, SlowBodies, type SlowBodyLimit } from './slow-bodies.ts'
+import { toBodyRateLimits, SlowBodies, type SlowBodyLimit } from './slow-bodies.ts'
 import { StalledReaders, type RespondingConnections } from './stalled-readers.ts'
 
 /** The `proxy.http` settings that limit how long a client may be inactive. */
@@ -20,41 +20,41 @@ export class ClientTimeouts {
   readonly slowBodies: SlowBodies
   private readonly stalledReaders: StalledReaders
   private readonly halfClosed: HalfClosedClients
-  private readonly stops: readonly (() => void)[]
+  private readonly stopCallbacks: readonly (() => void)[]
 
   constructor(
     settings: ClientTimeoutSettings,
-    parts: {
+    dependencies: {
       readonly connections: RespondingConnections
       readonly timer: CoarseTimer
       readonly exceeded: (limit: SlowBodyLimit | 'write_timeout') => void
     },
   ) {
-    const { connections, timer, exceeded } = parts
-    this.slowBodies = new SlowBodies({ ...bodyPace(settings), exceeded })
+    const { connections, timer, exceeded: onExceeded } = dependencies
+    this.slowBodies = new SlowBodies({ ...toBodyRateLimits(settings), onExceeded })
     this.stalledReaders = new StalledReaders({
       connections,
       timeoutMs: settings.writeTimeoutMs,
-      exceeded: () => exceeded('write_timeout'),
+      onExceeded: () => onExceeded('write_timeout'),
     })
     this.halfClosed = new HalfClosedClients(connections, settings.halfCloseTimeoutMs)
-    const ticking = [this.slowBodies, this.stalledReaders, this.halfClosed]
-    this.stops = ticking.map((each) => timer.add(each))
+    const checkers = [this.slowBodies, this.stalledReaders, this.halfClosed]
+    this.stopCallbacks = checkers.map((checker) => timer.add(checker))
   }
 
   configure(settings: ClientTimeoutSettings): void {
-    this.slowBodies.configure(bodyPace(settings))
+    this.slowBodies.configure(toBodyRateLimits(settings))
     this.stalledReaders.configure(settings.writeTimeoutMs)
     this.halfClosed.configure(settings.halfCloseTimeoutMs)
   }
 
   stop(): void {
-    for (const stop of this.stops) stop()
+    for (const stop of this.stopCallbacks) stop()
   }
 }
 
 /** The number of bytes written to a half-closed client, and when that number last changed. */
-interface Mark {
+interface WriteProgress {
   readonly writtenBytes: number
   readonly sinceMs: number
 }
@@ -71,7 +71,7 @@ interface Mark {
  */
 export class HalfClosedClients implements Ticking {
   private readonly connections: RespondingConnections
-  private readonly marks = new WeakMap<Socket, Mark>()
+  private readonly progress = new WeakMap<Socket, WriteProgress>()
   private timeoutMs: number
 
   /** `timeoutMs` is the maximum wait for the next response bytes. 0 disables the timeout. */
@@ -88,18 +88,18 @@ export class HalfClosedClients implements Ticking {
     for (const socket of this.connections.responding()) {
       const isWaiting = socket.readableEnded && socket.writableLength === 0
       if (!isWaiting || !socket.writable) continue
-      if (this.isGone(socket, nowMs)) socket.destroy()
+      if (this.hasTimedOut(socket, nowMs)) socket.destroy()
       else socket.write('')
     }
   }
 
-  private isGone(socket: Socket, nowMs: number): boolean {
+  private hasTimedOut(socket: Socket, nowMs: number): boolean {
     const writtenBytes = socket.bytesWritten
-    const mark = this.marks.get(socket)
-    if (mark?.writtenBytes === writtenBytes) {
-      return this.timeoutMs > 0 && nowMs - mark.sinceMs >= this.timeoutMs
+    const previous = this.progress.get(socket)
+    if (previous?.writtenBytes === writtenBytes) {
+      return this.timeoutMs > 0 && nowMs - previous.sinceMs >= this.timeoutMs
     }
-    this.marks.set(socket, { writtenBytes, sinceMs: nowMs })
+    this.progress.set(socket, { writtenBytes, sinceMs: nowMs })
     return false
   }
 }

@@ -1,11 +1,14 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { endpointOfHost, readEdgeRequest } from './edge-request.ts'
+import { endpointFromHost, readEdgeRequest } from './edge-request.ts'
 
 /** Parses a request with these headers. */
 function read(rawHeaders: string[], { method = 'GET', url = '/', minor = 1 } = {}) {
   const protocol = minor === 0 ? 'HTTP/1.0' : 'HTTP/1.1'
-  return readEdgeRequest({ protocol, method, target: url, fields: rawHeaders }, { fieldsMax: 990 })
+  return readEdgeRequest(
+    { protocol, method, target: url, headers: rawHeaders },
+    { headersMax: 990 },
+  )
 }
 
 const host = (value: string) => ['Host', value]
@@ -23,11 +26,11 @@ test.each([
   ['[::1]:80', undefined],
   ['1.2.3', '1'],
 ])('endpointFromHost: the endpoint for host "%s" is %s', (name, endpointId) => {
-  expect(endpointOfHost(name)).toBe(endpointId)
+  expect(endpointFromHost(name)).toBe(endpointId)
 })
 
 test('readEdgeRequest: an endpoint header takes precedence over the host', () => {
-  const fields = [
+  const headers = [
     ...host('a.b'),
     'X-Pico-Endpoint',
     '',
@@ -36,7 +39,7 @@ test('readEdgeRequest: an endpoint header takes precedence over the host', () =>
     'X-Pico-Endpoint',
     'd',
   ]
-  expect(read(fields)).toMatchObject({ endpointId: 'c', host: 'a.b' })
+  expect(read(headers)).toMatchObject({ endpointId: 'c', host: 'a.b' })
 })
 
 test('readEdgeRequest: decodes the endpoint header as UTF-8', () => {
@@ -49,8 +52,8 @@ test.each([
   [['Content-Length', '0'], 'none'],
   [['content-LENGTH', '5'], 'length'],
   [['Transfer-Encoding', 'Chunked'], 'chunked'],
-])('readEdgeRequest: the body framing for headers %j is %s', (fields, body) => {
-  expect(read([...host('a.b'), ...fields])).toMatchObject({ body })
+])('readEdgeRequest: the body framing for headers %j is %s', (headers, body) => {
+  expect(read([...host('a.b'), ...headers])).toMatchObject({ body })
 })
 
 test('readEdgeRequest: Host is optional in HTTP/1.0, and duplicates are rejected in every version', () => {
@@ -76,23 +79,23 @@ test.each(['*', 'a', '', '/a b', '/\x0b', 'http://', 'http:///a', 'http://u@a/',
 )
 
 test('readEdgeRequest: accepts 990 headers and rejects 991 with a 431', () => {
-  const fields = (count: number) => [
+  const headers = (count: number) => [
     ...host('a.b'),
     ...Array.from({ length: count - 1 }, (_, i) => [`x${i}`, '']).flat(),
   ]
-  expect(read(fields(990))).toMatchObject({ endpointId: 'a' })
-  expect(read(fields(991))).toMatchObject({ status: 431 })
+  expect(read(headers(990))).toMatchObject({ endpointId: 'a' })
+  expect(read(headers(991))).toMatchObject({ status: 431 })
 })
 
 test('readEdgeRequest: every accepted header list has exactly one host and one body framing', () => {
   const name = fc.constantFrom('Host', 'host', 'Transfer-Encoding', 'Content-Length', 'X')
   const value = fc.constantFrom('', 'a.b', 'a,b', 'chunked', 'gzip', '0', '5', 'u@a', '[::1]:1')
   fc.assert(
-    fc.property(fc.array(fc.tuple(name, value), { maxLength: 6 }), (fields) => {
+    fc.property(fc.array(fc.tuple(name, value), { maxLength: 6 }), (headers) => {
       const count = (wanted: string) => {
-        return fields.filter(([field]) => field.toLowerCase() === wanted).length
+        return headers.filter(([field]) => field.toLowerCase() === wanted).length
       }
-      const request = read(fields.flat())
+      const request = read(headers.flat())
       if ('error' in request) return
       expect(count('host')).toBe(1)
       expect(count('transfer-encoding') * count('content-length')).toBe(0)

@@ -1,24 +1,24 @@
-import { ENDPOINT_FIELD, OLD_ENDPOINT_FIELD } from '../../protocol/header-fields.ts'
+import { ENDPOINT_HEADER, LEGACY_ENDPOINT_HEADER } from '../../protocol/piko-headers.ts'
 import type { Grant } from '../../auth/grant.ts'
 import type { Revocable } from '../../auth/revoked-tokens.ts'
-import { fieldValue, isField, listMembers, type Fields } from '../../http/fields.ts'
+import { headerValue, isHeader, headerListItems, type RawHeaders } from '../../http/headers.ts'
 import {
-  DecidingFields,
-  originForm,
-  TOO_MANY_FIELDS,
+  FramingAndHostHeaders,
+  toOriginForm,
+  TOO_MANY_HEADERS,
   type RequestViolation,
 } from '../../http/request-rules.ts'
 import type { ClientProtocol, ReceivedHead, Expectation } from '../../net/edge/client-request.ts'
 import { ERROR_REPLIES, type LocalReply } from '../../net/http/local-reply.ts'
 import {
   isRequestId,
-  isRequestIdField,
+  isRequestIdHeader,
   type RequestId,
   type RequestIds,
   withoutRequestId,
 } from './request-ids.ts'
 import { isDownloadPath, isListenerPath } from '../../net/http/port-routes.ts'
-import { hostNameOf } from '../../std/host-name.ts'
+import { normalizeHost } from '../../std/host-name.ts'
 import { isIpAddress } from '../../std/host-port.ts'
 
 /**
@@ -43,7 +43,7 @@ export interface EdgeRequest {
   /** True if the target is Piko's TCP tunnelling route. */
   readonly isTcp: boolean
   readonly body: 'none' | 'length' | 'chunked'
-  readonly fields: Readonly<Fields>
+  readonly headers: Readonly<RawHeaders>
   readonly lines?: ReceivedHead['lines']
   readonly requestId?: RequestId | undefined
   /** The tenant that the request's token belongs to. */
@@ -53,12 +53,12 @@ export interface EdgeRequest {
   /** The authenticated caller, if an access rule identified one. */
   readonly caller?: Revocable | undefined
   /** Headers that Piko adds for the service. Nothing that the client sends can remove them. */
-  readonly vouched?: Readonly<Fields> | undefined
+  readonly addedHeaders?: Readonly<RawHeaders> | undefined
 }
 
 /** The settings for parsing requests. */
 export interface EdgeSettings {
-  readonly fieldsMax: number
+  readonly headersMax: number
   readonly ids?: RequestIds | undefined
   /** Whether `x-piko-endpoint` may select the endpoint. If false, only the host does. */
   readonly endpointHeader?: boolean
@@ -70,7 +70,7 @@ export interface EdgeSettings {
  * The loop detection header (RFC 8586), added on each pass through Piko. Via would also work, but
  * servers such as nginx disable compression when they see it.
  */
-export const LOOP_FIELD = ['CDN-Loop', 'piko'] as const
+export const LOOP_HEADER = ['CDN-Loop', 'piko'] as const
 
 /**
  * A service may copy its request headers into calls to other endpoints, so a few passes do not
@@ -89,46 +89,46 @@ const TCP_NEEDS_UPGRADE: LocalReply = {
  * endpoint.
  */
 export function readEdgeRequest(
-  { protocol, method, target, fields, lines, hasBody, error: headError }: ReceivedHead,
-  { fieldsMax, ids, endpointHeader = true, agentHost }: EdgeSettings,
+  { protocol, method, target, headers, lines, hasBody, error: headError }: ReceivedHead,
+  { headersMax, ids, endpointHeader = true, agentHost }: EdgeSettings,
 ): EdgeRequest | RequestViolation {
   if (headError !== undefined) return { status: 400, error: headError }
   if (method === 'CONNECT') return { status: 400, error: 'CONNECT is not supported' }
-  if (fields.length > 2 * fieldsMax) return TOO_MANY_FIELDS
-  const deciding = new DecidingFields()
-  let namedId: string | undefined
-  let sentId: string | undefined
-  let hasBadId = false
-  for (let i = 0; i < fields.length; i += 2) {
-    const name = fields[i] as string
-    const value = fields[i + 1] as string
-    if (isRequestIdField(name)) {
-      if (sentId === undefined && isRequestId(value)) sentId = value
-      else hasBadId = true
-    } else if (!isEndpointField(name)) deciding.note(name, value)
-    else if (endpointHeader && value !== '') namedId ??= utf8Of(value)
+  if (headers.length > 2 * headersMax) return TOO_MANY_HEADERS
+  const keyHeaders = new FramingAndHostHeaders()
+  let headerEndpointId: string | undefined
+  let clientRequestId: string | undefined
+  let hasInvalidRequestId = false
+  for (let i = 0; i < headers.length; i += 2) {
+    const name = headers[i] as string
+    const value = headers[i + 1] as string
+    if (isRequestIdHeader(name)) {
+      if (clientRequestId === undefined && isRequestId(value)) clientRequestId = value
+      else hasInvalidRequestId = true
+    } else if (!isEndpointHeader(name)) keyHeaders.record(name, value)
+    else if (endpointHeader && value !== '') headerEndpointId ??= decodeUtf8(value)
   }
-  const error = deciding.error(protocol === 'HTTP/1.0' ? 0 : 1)
+  const error = keyHeaders.validate(protocol === 'HTTP/1.0' ? 0 : 1)
   if (error !== undefined) return { status: 400, error }
-  const place = originForm(method, target, deciding.host)
-  if (place === undefined) return { status: 400, error: 'invalid target' }
-  const tcpEndpointId = tcpEndpointOf(place.target)
+  const normalized = toOriginForm(method, target, keyHeaders.host)
+  if (normalized === undefined) return { status: 400, error: 'invalid target' }
+  const tcpEndpointId = parseTcpEndpoint(normalized.target)
   if (tcpEndpointId === null) return { status: 400, error: 'invalid endpoint id' }
-  const named = tcpEndpointId ?? namedId
-  const isNamedByHost = named === undefined && !isAgentHost(place.host, agentHost)
+  const explicitEndpointId = tcpEndpointId ?? headerEndpointId
+  const isNamedByHost = explicitEndpointId === undefined && !isAgentHost(normalized.host, agentHost)
   return {
     protocol,
     method,
-    target: place.target,
-    host: place.host,
-    endpointId: isNamedByHost ? endpointOfHost(place.host) : named,
+    target: normalized.target,
+    host: normalized.host,
+    endpointId: isNamedByHost ? endpointFromHost(normalized.host) : explicitEndpointId,
     isNamedByHost,
     isTcp: tcpEndpointId !== undefined,
-    body: bodyOf(deciding, hasBody),
+    body: getBodyFraming(keyHeaders, hasBody),
     // Drop duplicate and malformed request ids, so that the service sees the id that is logged.
-    fields: hasBadId ? withOneId(fields, sentId) : fields,
+    headers: hasInvalidRequestId ? withSingleRequestId(headers, clientRequestId) : headers,
     lines,
-    requestId: ids?.of(sentId),
+    requestId: ids?.getOrCreate(clientRequestId),
   }
 }
 
@@ -139,14 +139,14 @@ export function callerName({ caller, grant }: EdgeRequest): string | undefined {
 
 /** Whether a Host header value is the host at which listeners register. */
 export function isAgentHost(host: string, agentHost: string | undefined): boolean {
-  return agentHost !== undefined && hostNameOf(host) === agentHost
+  return agentHost !== undefined && normalizeHost(host) === agentHost
 }
 
 /**
  * Whether the request is a listener opening a tunnel. On other hosts, the same paths belong to
  * services.
  */
-export function isDial(request: EdgeRequest, { agentHost }: EdgeSettings): boolean {
+export function isListenerDial(request: EdgeRequest, { agentHost }: EdgeSettings): boolean {
   if (request.isNamedByHost) return false
   return isAgentHost(request.host, agentHost) && isListenerPath(request.target)
 }
@@ -157,45 +157,48 @@ export function isDownload(request: EdgeRequest, { agentHost }: EdgeSettings): b
   return isAgentHost(request.host, agentHost) && isDownloadPath(request.target)
 }
 
-function withOneId(fields: Readonly<Fields>, id: string | undefined): Fields {
-  const others = withoutRequestId(fields)
-  return id === undefined ? others : [...others, 'X-Request-Id', id]
+function withSingleRequestId(headers: Readonly<RawHeaders>, id: string | undefined): RawHeaders {
+  const otherHeaders = withoutRequestId(headers)
+  return id === undefined ? otherHeaders : [...otherHeaders, 'X-Request-Id', id]
 }
 
 /**
  * Determines the body framing. An HTTP/2 body may have neither a length nor a transfer coding, and
  * is then forwarded chunked. A body of length 0 may still have trailers.
  */
-function bodyOf(deciding: DecidingFields, hasBody: boolean | undefined): EdgeRequest['body'] {
-  if (hasBody === undefined) return deciding.body
+function getBodyFraming(
+  keyHeaders: FramingAndHostHeaders,
+  hasBody: boolean | undefined,
+): EdgeRequest['body'] {
+  if (hasBody === undefined) return keyHeaders.body
   if (!hasBody) return 'none'
-  return deciding.contentLength === undefined ? 'chunked' : 'length'
+  return keyHeaders.contentLength === undefined ? 'chunked' : 'length'
 }
 
 /** Returns the reply for a well-formed request that must be rejected regardless of its endpoint. */
-export function refusalOf(
-  { isTcp, fields }: EdgeRequest,
+export function findRejection(
+  { isTcp, headers }: EdgeRequest,
   expectation: Expectation,
 ): LocalReply | undefined {
   if (expectation === 'unknown') return ERROR_REPLIES.unknownExpectation
-  return isTcp ? TCP_NEEDS_UPGRADE : loopRefusal(fields)
+  return isTcp ? TCP_NEEDS_UPGRADE : checkForwardingLoop(headers)
 }
 
 /** Returns an error reply if the request is in a forwarding loop (RFC 9110 §7.6). */
-export function loopRefusal(fields: Readonly<Fields>): LocalReply | undefined {
-  const passes = listMembers(fields, 'cdn-loop').filter((member) => member === LOOP_FIELD[1])
+export function checkForwardingLoop(headers: Readonly<RawHeaders>): LocalReply | undefined {
+  const passes = headerListItems(headers, 'cdn-loop').filter((member) => member === LOOP_HEADER[1])
   return passes.length >= PASSES_MAX ? ERROR_REPLIES.loop : undefined
 }
 
 /** Builds a minimal EdgeRequest from a rejected head, for the access log. */
-export function refusedRequest(head: ReceivedHead): EdgeRequest {
-  const { protocol, method, target, fields } = head
+export function toRejectedRequest(head: ReceivedHead): EdgeRequest {
+  const { protocol, method, target, headers } = head
   return {
     protocol,
     method,
     target,
-    fields,
-    host: fieldValue(fields, 'host') ?? '',
+    headers,
+    host: headerValue(headers, 'host') ?? '',
     endpointId: undefined,
     isNamedByHost: false,
     isTcp: false,
@@ -203,18 +206,18 @@ export function refusedRequest(head: ReceivedHead): EdgeRequest {
   }
 }
 
-function isEndpointField(name: string): boolean {
+function isEndpointHeader(name: string): boolean {
   if (name.length !== 15) return false
-  return isField(name, ENDPOINT_FIELD) || isField(name, OLD_ENDPOINT_FIELD)
+  return isHeader(name, ENDPOINT_HEADER) || isHeader(name, LEGACY_ENDPOINT_HEADER)
 }
 
 /** Decodes an endpoint id. Header values arrive as latin1, but endpoint ids are UTF-8. */
-function utf8Of(value: string): string {
+function decodeUtf8(value: string): string {
   return /[\x80-\xff]/.test(value) ? Buffer.from(value, 'latin1').toString('utf8') : value
 }
 
 /** Returns the first label of a host name: `My-Endpoint.piko.example.com:8000` → `My-Endpoint`. */
-export function endpointOfHost(host: string): string | undefined {
+export function endpointFromHost(host: string): string | undefined {
   const name = host.replace(/:\d*$/, '')
   const dot = name.indexOf('.')
   if (dot <= 0 || isIpAddress(name)) return undefined
@@ -230,7 +233,7 @@ const TCP_ROUTE = /^\/_piko\/v1\/tcp\/([^/?]+)(?:\?.*)?$/
  * Returns the percent-decoded endpoint id from a TCP route target. Returns null if the encoding is
  * malformed, and undefined for other targets.
  */
-function tcpEndpointOf(target: string): string | null | undefined {
+function parseTcpEndpoint(target: string): string | null | undefined {
   const segment = target.startsWith('/_piko/') ? TCP_ROUTE.exec(target)?.[1] : undefined
   if (segment === undefined) return undefined
   try {

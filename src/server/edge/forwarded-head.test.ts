@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { EdgeRequest } from './edge-request.ts'
-import { forwardedHead } from './forwarded-head.ts'
+import { buildForwardedHead } from './forwarded-head.ts'
 import type { ClientInfo } from './forwarded-head.ts'
 
 const CLIENT = {
@@ -12,9 +12,9 @@ const CLIENT = {
 const APPENDED = { ...CLIENT, forwarded: 'append' } as const
 const PROXY = { ...CLIENT, isProxy: true } as const
 
-function requestWith(fields: string[], body: EdgeRequest['body'] = 'none'): EdgeRequest {
+function requestWith(headers: string[], body: EdgeRequest['body'] = 'none'): EdgeRequest {
   const named = { host: 'a.b', endpointId: 'a', isNamedByHost: true, isTcp: false }
-  return { protocol: 'HTTP/1.1', method: 'GET', target: '/', ...named, body, fields }
+  return { protocol: 'HTTP/1.1', method: 'GET', target: '/', ...named, body, headers }
 }
 
 /** The lines of the head without the request line. */
@@ -26,7 +26,7 @@ function lines(text: string): string[] {
 
 test('buildForwardedHead: sets Host, the X-Forwarded headers and Connection: close', () => {
   expect(
-    lines(forwardedHead(requestWith(['Accept', '*/*', 'host', 'x']), CLIENT, undefined)),
+    lines(buildForwardedHead(requestWith(['Accept', '*/*', 'host', 'x']), CLIENT, undefined)),
   ).toEqual([
     'Host: a.b',
     'Accept: */*',
@@ -39,13 +39,13 @@ test('buildForwardedHead: sets Host, the X-Forwarded headers and Connection: clo
 })
 
 test('buildForwardedHead: removes hop-by-hop and Piko headers, case-insensitively', () => {
-  const fields = ['X-PIKO-Forward', 'true', 'x-piko-authorization', 't', 'X-Piko-Tenant-Id', 't']
-  const head = forwardedHead(requestWith([...fields, 'Keep-Alive', 'x']), CLIENT, undefined)
+  const headers = ['X-PIKO-Forward', 'true', 'x-piko-authorization', 't', 'X-Piko-Tenant-Id', 't']
+  const head = buildForwardedHead(requestWith([...headers, 'Keep-Alive', 'x']), CLIENT, undefined)
   expect(head).not.toMatch(/x-piko|keep-alive/i)
 })
 
 test('buildForwardedHead: Connection can remove ordinary headers but not those used for routing', () => {
-  const fields = ['Connection', 'x-own, x-piko-endpoint, content-length, x-forwarded-for']
+  const headers = ['Connection', 'x-own, x-piko-endpoint, content-length, x-forwarded-for']
   const named = [
     'X-Own',
     '1',
@@ -56,7 +56,11 @@ test('buildForwardedHead: Connection can remove ordinary headers but not those u
     'X-Forwarded-For',
     '1.1.1.1',
   ]
-  const head = forwardedHead(requestWith([...fields, ...named], 'length'), APPENDED, undefined)
+  const head = buildForwardedHead(
+    requestWith([...headers, ...named], 'length'),
+    APPENDED,
+    undefined,
+  )
   expect(head).not.toContain('X-Own')
   expect(head).toContain('X-Piko-Endpoint: e')
   expect(head).toContain('Content-Length: 1')
@@ -65,8 +69,8 @@ test('buildForwardedHead: Connection can remove ordinary headers but not those u
 
 test('buildForwardedHead: keeps X-Forwarded headers from a trusted proxy and replaces all others', () => {
   const said = requestWith(['X-Forwarded-Host', 'shop', 'X-Forwarded-Proto', 'https'])
-  expect(forwardedHead(said, PROXY, undefined)).toMatch(/Host: shop[^]*Proto: https/)
-  expect(forwardedHead(said, CLIENT, undefined)).toMatch(/Host: a\.b[^]*Proto: http\r/)
+  expect(buildForwardedHead(said, PROXY, undefined)).toMatch(/Host: shop[^]*Proto: https/)
+  expect(buildForwardedHead(said, CLIENT, undefined)).toMatch(/Host: a\.b[^]*Proto: http\r/)
 })
 
 test('buildForwardedHead: applies the policy to X-Forwarded-For from untrusted clients', () => {
@@ -79,7 +83,9 @@ test('buildForwardedHead: applies the policy to X-Forwarded-For from untrusted c
     '2.2',
   ])
   const seen = (client: ClientInfo) =>
-    lines(forwardedHead(said, client, undefined)).find((line) => line.startsWith('X-Forwarded-For'))
+    lines(buildForwardedHead(said, client, undefined)).find((line) =>
+      line.startsWith('X-Forwarded-For'),
+    )
   expect(seen(CLIENT)).toBe('X-Forwarded-For: 9.9.9.9')
   expect(seen(APPENDED)).toBe('X-Forwarded-For: 1.1.1.1, 2.2, 9.9.9.9')
   expect(seen(PROXY)).toBe('X-Forwarded-For: 1.1.1.1, 2.2, 9.9.9.9')
@@ -94,13 +100,13 @@ test("buildForwardedHead: Connection never removes a trusted proxy's client iden
     'X-Forwarded-Port',
     '2',
   ]
-  expect(forwardedHead(requestWith(said), PROXY, undefined)).toMatch(/X-Real-IP: 1[^]*Port: 2/)
+  expect(buildForwardedHead(requestWith(said), PROXY, undefined)).toMatch(/X-Real-IP: 1[^]*Port: 2/)
 })
 
 test('buildForwardedHead: removes an Authorization header that duplicates the Piko token', () => {
   const token = ['x-piko-authorization', 'Bearer a.b.c']
   const sent = (value: string, own: string[] = token) =>
-    forwardedHead(requestWith(['Authorization', value, ...own]), CLIENT, undefined)
+    buildForwardedHead(requestWith(['Authorization', value, ...own]), CLIENT, undefined)
   for (const copy of ['Bearer a.b.c', 'bearer  a.b.c ', 'Token a.b.c', 'a.b.c']) {
     expect(sent(copy)).not.toContain('a.b.c')
   }
@@ -109,7 +115,7 @@ test('buildForwardedHead: removes an Authorization header that duplicates the Pi
 })
 
 test('buildForwardedHead: forwards only the endpoint header that routing used', () => {
-  const head = forwardedHead(
+  const head = buildForwardedHead(
     requestWith(['x-piko-endpoint', '', 'X-Pico-Endpoint', 'a', 'x-piko-endpoint', 'b']),
     CLIENT,
     undefined,
@@ -118,12 +124,12 @@ test('buildForwardedHead: forwards only the endpoint header that routing used', 
 })
 
 test('buildForwardedHead: sets its own headers for an upgrade and for a chunked body', () => {
-  const fields = ['Connection', 'Upgrade', 'Upgrade', 'chat', 'Transfer-Encoding', 'chunked']
-  expect(lines(forwardedHead(requestWith(fields), CLIENT, 'chat')).slice(-2)).toEqual([
+  const headers = ['Connection', 'Upgrade', 'Upgrade', 'chat', 'Transfer-Encoding', 'chunked']
+  expect(lines(buildForwardedHead(requestWith(headers), CLIENT, 'chat')).slice(-2)).toEqual([
     'Connection: Upgrade',
     'Upgrade: chat',
   ])
-  expect(lines(forwardedHead(requestWith(fields, 'chunked'), CLIENT, undefined)).slice(-2)).toEqual(
-    ['Transfer-Encoding: chunked', 'Connection: close'],
-  )
+  expect(
+    lines(buildForwardedHead(requestWith(headers, 'chunked'), CLIENT, undefined)).slice(-2),
+  ).toEqual(['Transfer-Encoding: chunked', 'Connection: close'])
 })

@@ -1,8 +1,8 @@
-import { fieldValue, isField, type Fields } from '../../http/fields.ts'
+import { headerValue, isHeader, type RawHeaders } from '../../http/headers.ts'
 import { formatRequestHead } from '../../http1/head/head-writer.ts'
 import { withoutHopByHop } from '../../http/hop-by-hop.ts'
-import { type EdgeRequest, LOOP_FIELD } from './edge-request.ts'
-import { fieldKind } from './identity-fields.ts'
+import { type EdgeRequest, LOOP_HEADER } from './edge-request.ts'
+import { getHeaderKind } from './identity-headers.ts'
 
 /**
  * Which client identity headers are forwarded to the service (`proxy.forwarded`): none, only
@@ -24,40 +24,40 @@ export interface ClientInfo {
  * Whether a header is kept even if the client's Connection header lists it. Services rely on these
  * for the host, the endpoint or the client's identity.
  */
-function isKept(lowerName: string): boolean {
-  return lowerName === 'content-length' || fieldKind(lowerName) !== 'ordinary'
+function isProtectedHeader(lowerName: string): boolean {
+  return lowerName === 'content-length' || getHeaderKind(lowerName) !== 'ordinary'
 }
 
 /**
  * Serializes the request head for the upstream. Removes hop-by-hop headers, adds the X-Forwarded-*
  * headers, and sets `Connection: close`, since each stream carries one request.
  */
-export function forwardedHead(
+export function buildForwardedHead(
   request: EdgeRequest,
   client: ClientInfo,
   upgrade: string | undefined,
 ): string {
   const policy = client.isProxy ? 'trust' : client.forwarded
-  const received = readFields(withoutHopByHop(request.fields, isKept), policy)
+  const received = classifyHeaders(withoutHopByHop(request.headers, isProtectedHeader), policy)
   const { forwardedFor, forwardedHost, forwardedProto } = received
-  const fields = withoutCopies(received)
-  const before = forwardedFor === '' ? '' : `${forwardedFor}, `
-  fields.push('X-Forwarded-For', before + client.address)
-  fields.push('X-Forwarded-Host', forwardedHost ?? request.host)
-  fields.push('X-Forwarded-Proto', forwardedProto ?? client.scheme)
-  const { requestId, vouched } = request
-  if (vouched !== undefined) fields.push(...vouched)
-  if (requestId?.isClients === false) fields.push('X-Request-Id', requestId.id)
-  fields.push(LOOP_FIELD[0], LOOP_FIELD[1])
-  if (request.body === 'chunked') fields.push('Transfer-Encoding', 'chunked')
-  else if (lacksLength(request)) fields.push('Content-Length', '0')
-  if (upgrade === undefined) fields.push('Connection', 'close')
-  else fields.push('Connection', 'Upgrade', 'Upgrade', upgrade)
+  const headers = withoutTokenCopies(received)
+  const previousHops = forwardedFor === '' ? '' : `${forwardedFor}, `
+  headers.push('X-Forwarded-For', previousHops + client.address)
+  headers.push('X-Forwarded-Host', forwardedHost ?? request.host)
+  headers.push('X-Forwarded-Proto', forwardedProto ?? client.scheme)
+  const { requestId, addedHeaders } = request
+  if (addedHeaders !== undefined) headers.push(...addedHeaders)
+  if (requestId?.isClients === false) headers.push('X-Request-Id', requestId.id)
+  headers.push(LOOP_HEADER[0], LOOP_HEADER[1])
+  if (request.body === 'chunked') headers.push('Transfer-Encoding', 'chunked')
+  else if (lacksLength(request)) headers.push('Content-Length', '0')
+  if (upgrade === undefined) headers.push('Connection', 'close')
+  else headers.push('Connection', 'Upgrade', 'Upgrade', upgrade)
   return formatRequestHead({
     method: request.method,
     target: request.target,
     minorVersion: 1,
-    fields: ['Host', request.host, ...fields],
+    headers: ['Host', request.host, ...headers],
     lines: request.lines,
   })
 }
@@ -66,14 +66,14 @@ export function forwardedHead(
  * Whether `Content-Length: 0` must be added. Methods that expect content send a length even when
  * the body is empty (RFC 9110 §8.6).
  */
-function lacksLength({ method, fields }: EdgeRequest): boolean {
+function lacksLength({ method, headers }: EdgeRequest): boolean {
   const expectsContent = method === 'POST' || method === 'PUT' || method === 'PATCH'
-  return expectsContent && fieldValue(fields, 'content-length') === undefined
+  return expectsContent && headerValue(headers, 'content-length') === undefined
 }
 
-interface ReceivedFields {
+interface ReceivedHeaders {
   /** Headers that are forwarded unchanged. */
-  readonly fields: Fields
+  readonly headers: RawHeaders
   /** Empty if there is none, or if the policy drops it. */
   forwardedFor: string
   forwardedHost: string | undefined
@@ -85,9 +85,9 @@ interface ReceivedFields {
 }
 
 /** Classifies the client's headers and drops those that the policy does not allow. */
-function readFields(fields: Readonly<Fields>, policy: ForwardedPolicy): ReceivedFields {
-  const received: ReceivedFields = {
-    fields: [],
+function classifyHeaders(headers: Readonly<RawHeaders>, policy: ForwardedPolicy): ReceivedHeaders {
+  const received: ReceivedHeaders = {
+    headers: [],
     forwardedFor: '',
     forwardedHost: undefined,
     forwardedProto: undefined,
@@ -95,19 +95,19 @@ function readFields(fields: Readonly<Fields>, policy: ForwardedPolicy): Received
     hasAuthorization: false,
     hasEndpoint: false,
   }
-  for (let i = 0; i < fields.length; i += 2) {
-    readField(received, fields[i] as string, fields[i + 1] as string, policy)
+  for (let i = 0; i < headers.length; i += 2) {
+    classifyHeader(received, headers[i] as string, headers[i + 1] as string, policy)
   }
   return received
 }
 
-function readField(
-  received: ReceivedFields,
+function classifyHeader(
+  received: ReceivedHeaders,
   name: string,
   value: string,
   policy: ForwardedPolicy,
 ): void {
-  const kind = fieldKind(name)
+  const kind = getHeaderKind(name)
   switch (kind) {
     case 'authorization':
       received.hasAuthorization = true
@@ -141,23 +141,24 @@ function readField(
       return
     case 'ordinary':
   }
-  received.fields.push(name, value)
+  received.headers.push(name, value)
 }
 
 /** Removes any Authorization header that duplicates the Piko token, whatever its scheme. */
-function withoutCopies({ fields, token, hasAuthorization }: ReceivedFields): Fields {
-  if (token === '' || !hasAuthorization) return fields
-  const secret = credentialsOf(token)
-  const kept: Fields = []
-  for (let i = 0; i < fields.length; i += 2) {
-    const name = fields[i] as string
-    const value = fields[i + 1] as string
-    if (!isField(name, 'authorization') || credentialsOf(value) !== secret) kept.push(name, value)
+function withoutTokenCopies({ headers, token, hasAuthorization }: ReceivedHeaders): RawHeaders {
+  if (token === '' || !hasAuthorization) return headers
+  const secret = stripAuthScheme(token)
+  const kept: RawHeaders = []
+  for (let i = 0; i < headers.length; i += 2) {
+    const name = headers[i] as string
+    const value = headers[i + 1] as string
+    if (!isHeader(name, 'authorization') || stripAuthScheme(value) !== secret)
+      kept.push(name, value)
   }
   return kept
 }
 
 /** Returns the part of an Authorization value after the scheme. */
-function credentialsOf(value: string): string {
+function stripAuthScheme(value: string): string {
   return value.slice(value.trimEnd().lastIndexOf(' ') + 1).trimEnd()
 }

@@ -1,7 +1,7 @@
 import { randomFillSync } from 'node:crypto'
-import { isField, withoutField, type Fields } from '../../http/fields.ts'
+import { isHeader, withoutHeader, type RawHeaders } from '../../http/headers.ts'
 
-const FIELD = 'x-request-id'
+const REQUEST_ID_HEADER = 'x-request-id'
 
 /** A valid client-supplied id: up to 128 printable ASCII characters, without spaces. */
 const WELL_FORMED = /^[!-~]{1,128}$/
@@ -22,10 +22,10 @@ export class RequestIds {
   private used = this.random.length
 
   /** Returns the client's id if it sent a well-formed one (`clientId`), and a new id otherwise. */
-  of(sent: string | undefined): RequestId {
-    return sent === undefined
+  getOrCreate(clientId: string | undefined): RequestId {
+    return clientId === undefined
       ? { id: this.next(), isClients: false }
-      : { id: sent, isClients: true }
+      : { id: clientId, isClients: true }
   }
 
   private next(): string {
@@ -38,8 +38,8 @@ export class RequestIds {
   }
 }
 
-export function isRequestIdField(name: string): boolean {
-  return name.length === FIELD.length && isField(name, FIELD)
+export function isRequestIdHeader(name: string): boolean {
+  return name.length === REQUEST_ID_HEADER.length && isHeader(name, REQUEST_ID_HEADER)
 }
 
 export function isRequestId(value: string): boolean {
@@ -47,6 +47,6 @@ export function isRequestId(value: string): boolean {
 }
 
 /** Removes all request id headers, so that the service gets only the id that is logged. */
-export function withoutRequestId(fields: Readonly<Fields>): Fields {
-  return withoutField(fields, FIELD)
+export function withoutRequestId(headers: Readonly<RawHeaders>): RawHeaders {
+  return withoutHeader(headers, REQUEST_ID_HEADER)
 }

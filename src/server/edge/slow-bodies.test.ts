@@ -8,14 +8,14 @@ class Body implements IncomingBody {
   awaitsClient = true
   ended = 0
 
-  tooSlow(): void {
+  abortSlowBody(): void {
     this.ended += 1
   }
 }
 
 function watched(limits: { idleMs: number; minRate: number }) {
   const exceeded: SlowBodyLimit[] = []
-  const bodies = new SlowBodies({ ...limits, exceeded: (limit) => exceeded.push(limit) })
+  const bodies = new SlowBodies({ ...limits, onExceeded: (limit) => exceeded.push(limit) })
   const body = new Body()
   bodies.watch(body)
   const startMs = performance.now()
@@ -72,7 +72,7 @@ test('SlowBodies: aborts nothing without limits, and stops tracking finished req
   unlimited.run(3_600)
   expect(unlimited.exceeded).toEqual([])
   const over = watched({ idleMs: 1_000, minRate: 0 })
-  over.bodies.forget(over.body)
+  over.bodies.unwatch(over.body)
   over.run(10)
   expect(over.exceeded).toEqual([])
 })

@@ -7,27 +7,27 @@ export interface IncomingBody {
   /** Whether the request is waiting for the client rather than for the upstream. */
   readonly awaitsClient: boolean
   /** Aborts the request because its body arrived too slowly. */
-  tooSlow(): void
+  abortSlowBody(): void
 }
 
 export type SlowBodyLimit = 'read_timeout' | 'min_body_rate'
 
-export interface BodyPace {
+export interface BodyRateLimits {
   /** The maximum pause within a body. 0 disables the limit. */
   readonly idleMs: number
   /** The minimum rate in bytes per second, averaged over RATE_WINDOW_MS. 0 disables the limit. */
   readonly minRate: number
 }
 
-export function bodyPace(http: {
+export function toBodyRateLimits(http: {
   readonly readTimeoutMs: number
   readonly minBodyRate: number
-}): BodyPace {
+}): BodyRateLimits {
   return { idleMs: http.readTimeoutMs, minRate: http.minBodyRate }
 }
 
-export interface SlowBodiesOptions extends BodyPace {
-  readonly exceeded: (limit: SlowBodyLimit) => void
+export interface SlowBodiesOptions extends BodyRateLimits {
+  readonly onExceeded: (limit: SlowBodyLimit) => void
 }
 
 /** Long enough to tolerate clients that pause or briefly lose connectivity. */
@@ -36,11 +36,11 @@ const RATE_WINDOW_MS = 30_000
 /**
  * A body's size and the time when data last arrived, and the same at the start of the rate window.
  */
-interface Mark {
+interface BodyProgress {
   bytes: number
-  movedMs: number
-  windowBytes: number
-  windowMs: number
+  lastDataAtMs: number
+  windowStartBytes: number
+  windowStartMs: number
 }
 
 /**
@@ -49,65 +49,74 @@ interface Mark {
  */
 export class SlowBodies implements Ticking {
   private options: SlowBodiesOptions
-  private readonly marks = new Map<IncomingBody, Mark>()
+  private readonly progressByBody = new Map<IncomingBody, BodyProgress>()
 
   constructor(options: SlowBodiesOptions) {
     this.options = options
   }
 
-  configure(pace: BodyPace): void {
-    this.options = { ...this.options, ...pace }
+  configure(limits: BodyRateLimits): void {
+    this.options = { ...this.options, ...limits }
   }
 
   watch(body: IncomingBody): void {
-    if (this.marks.has(body)) return
-    this.marks.set(body, freshMark(body, performance.now()))
+    if (this.progressByBody.has(body)) return
+    this.progressByBody.set(body, initialProgress(body, performance.now()))
   }
 
-  forget(body: IncomingBody): void {
-    this.marks.delete(body)
+  unwatch(body: IncomingBody): void {
+    this.progressByBody.delete(body)
   }
 
   /** Aborts a request whose body made no progress during the whole upstream timeout. */
-  stalled(body: IncomingBody): void {
-    this.end(body, 'read_timeout')
+  abortStalled(body: IncomingBody): void {
+    this.abort(body, 'read_timeout')
   }
 
   tick(nowMs: number): void {
-    for (const [body, mark] of this.marks) {
+    for (const [body, progress] of this.progressByBody) {
       if (!body.awaitsClient) {
-        Object.assign(mark, freshMark(body, nowMs))
+        Object.assign(progress, initialProgress(body, nowMs))
         continue
       }
-      const limit = this.limitMet(body, mark, nowMs)
-      if (limit !== undefined) this.end(body, limit)
+      const limit = this.findExceededLimit(body, progress, nowMs)
+      if (limit !== undefined) this.abort(body, limit)
     }
   }
 
-  private end(body: IncomingBody, limit: SlowBodyLimit): void {
-    this.marks.delete(body)
-    this.options.exceeded(limit)
-    body.tooSlow()
+  private abort(body: IncomingBody, limit: SlowBodyLimit): void {
+    this.progressByBody.delete(body)
+    this.options.onExceeded(limit)
+    body.abortSlowBody()
   }
 
-  private limitMet(body: IncomingBody, mark: Mark, nowMs: number): SlowBodyLimit | undefined {
+  private findExceededLimit(
+    body: IncomingBody,
+    progress: BodyProgress,
+    nowMs: number,
+  ): SlowBodyLimit | undefined {
     const { idleMs, minRate } = this.options
     const { requestBytes } = body
-    if (requestBytes > mark.bytes) {
-      mark.bytes = requestBytes
-      mark.movedMs = nowMs
-    } else if (idleMs > 0 && nowMs - mark.movedMs >= idleMs) {
+    if (requestBytes > progress.bytes) {
+      progress.bytes = requestBytes
+      progress.lastDataAtMs = nowMs
+    } else if (idleMs > 0 && nowMs - progress.lastDataAtMs >= idleMs) {
       return 'read_timeout'
     }
-    const windowMs = nowMs - mark.windowMs
+    const windowMs = nowMs - progress.windowStartMs
     if (windowMs < RATE_WINDOW_MS) return undefined
-    const rate = ((requestBytes - mark.windowBytes) * 1_000) / windowMs
-    mark.windowBytes = requestBytes
-    mark.windowMs = nowMs
+    const rate = ((requestBytes - progress.windowStartBytes) * 1_000) / windowMs
+    progress.windowStartBytes = requestBytes
+    progress.windowStartMs = nowMs
     return rate < minRate ? 'min_body_rate' : undefined
   }
 }
 
-function freshMark({ requestBytes }: IncomingBody, nowMs: number): Mark {
-  return { bytes: requestBytes, movedMs: nowMs, windowBytes: requestBytes, windowMs: nowMs }
+function initialProgress({ requestBytes }: IncomingBody, nowMs: number): BodyProgress {
+  return {
+    bytes: requestBytes,
+    lastDataAtMs: nowMs,
+    windowStartBytes: requestBytes,
+    windowStartMs: nowMs,
+  }
 }

@@ -25,7 +25,7 @@ function watched(
   const stalled = new StalledReaders({
     connections: { responding: () => (socket.destroyed ? [] : [socket as unknown as Socket]) },
     timeoutMs,
-    exceeded: () => void (exceeded += 1),
+    onExceeded: () => void (exceeded += 1),
   })
   for (const ms of times) {
     happens(socket, ms)

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import type { Ticking } from '../../net/loop/coarse-timer.ts'
-import { queuedBytesOf } from '../../net/socket/queued-bytes.ts'
+import { getWriteQueueBytes } from '../../net/socket/queued-bytes.ts'
 
 /**
  * The connections whose clients are waiting for a response. Upgraded connections are excluded,
@@ -14,11 +14,11 @@ export interface StalledReadersOptions {
   readonly connections: RespondingConnections
   /** How long a client may go without reading while data is pending. 0 disables the limit. */
   readonly timeoutMs: number
-  readonly exceeded: () => void
+  readonly onExceeded: () => void
 }
 
 /** A socket's sent and queued byte counts, and when they last changed. */
-interface Mark {
+interface SendProgress {
   readonly sentBytes: number
   readonly queuedBytes: number
   readonly sinceMs: number
@@ -30,14 +30,14 @@ interface Mark {
  */
 export class StalledReaders implements Ticking {
   private readonly connections: RespondingConnections
-  private readonly exceeded: () => void
-  private readonly marks = new WeakMap<Socket, Mark>()
+  private readonly onExceeded: () => void
+  private readonly progress = new WeakMap<Socket, SendProgress>()
   private timeoutMs: number
 
-  constructor({ connections, timeoutMs, exceeded }: StalledReadersOptions) {
+  constructor({ connections, timeoutMs, onExceeded }: StalledReadersOptions) {
     this.connections = connections
     this.timeoutMs = timeoutMs
-    this.exceeded = exceeded
+    this.onExceeded = onExceeded
   }
 
   configure(timeoutMs: number): void {
@@ -47,20 +47,21 @@ export class StalledReaders implements Ticking {
   tick(nowMs: number): void {
     if (this.timeoutMs === 0) return
     for (const socket of this.connections.responding()) {
-      if (socket.writableLength === 0) this.marks.delete(socket)
-      else if (nowMs - this.standsSince(socket, nowMs) >= this.timeoutMs) {
-        this.exceeded()
+      if (socket.writableLength === 0) this.progress.delete(socket)
+      else if (nowMs - this.getStalledSinceMs(socket, nowMs) >= this.timeoutMs) {
+        this.onExceeded()
         socket.destroy()
       }
     }
   }
 
-  private standsSince(socket: Socket, nowMs: number): number {
+  private getStalledSinceMs(socket: Socket, nowMs: number): number {
     const sentBytes = socket.bytesWritten - socket.writableLength
-    const queuedBytes = queuedBytesOf(socket)
-    const before = this.marks.get(socket)
-    if (before?.sentBytes === sentBytes && before.queuedBytes === queuedBytes) return before.sinceMs
-    this.marks.set(socket, { sentBytes, queuedBytes, sinceMs: nowMs })
+    const queuedBytes = getWriteQueueBytes(socket)
+    const previous = this.progress.get(socket)
+    if (previous?.sentBytes === sentBytes && previous.queuedBytes === queuedBytes)
+      return previous.sinceMs
+    this.progress.set(socket, { sentBytes, queuedBytes, sinceMs: nowMs })
     return nowMs
   }
 }

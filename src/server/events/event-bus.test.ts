@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { SYSTEM_TIMERS } from '../../net/loop/timers.ts'
-import { EventBus, eventId } from './event-bus.ts'
+import { EventBus, deriveEventId } from './event-bus.ts'
 import type { PikoEvent } from './event.ts'
 
 test('EventBus: delivers each event to the current subscribers', () => {
@@ -20,7 +20,7 @@ test('EventBus: generates a unique id for an event unless one is provided', () =
   expect(new Set(ids).size).toBe(2)
   expect(ids[0]).toMatch(/^evt_[\w-]{22}$/)
   expect(bus.emit({ type: 'node.left', subject: 'n2', id: 'evt_1' }).id).toBe('evt_1')
-  expect(eventId('a', 'b')).not.toBe(eventId('ab'))
+  expect(deriveEventId('a', 'b')).not.toBe(deriveEventId('ab'))
 })
 
 test('EventBus: serials increase within a millisecond and after the clock is set back', () => {

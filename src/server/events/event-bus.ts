@@ -1,15 +1,15 @@
 import { createHash } from 'node:crypto'
 import { SYSTEM_TIMERS, type Timers } from '../../net/loop/timers.ts'
-import { serialOf, type NewEvent, type PikoEvent } from './event.ts'
+import { getSerial, type NewEvent, type PikoEvent } from './event.ts'
 
 export type EventHandler = (event: PikoEvent) => void
 
-const ID_CHARACTERS = 22
+const ID_LENGTH = 22
 
 /** Derives a deterministic event id. The same `parts` give the same id on every node. */
-export function eventId(...parts: readonly string[]): string {
+export function deriveEventId(...parts: readonly string[]): string {
   const hash = createHash('sha256').update(JSON.stringify(parts)).digest('base64url')
-  return `evt_${hash.slice(0, ID_CHARACTERS)}`
+  return `evt_${hash.slice(0, ID_LENGTH)}`
 }
 
 /**
@@ -33,7 +33,7 @@ export class EventBus {
 
   emit({ type, subject, tenantId = '', data = {}, id }: NewEvent): PikoEvent {
     const timeMs = this.timers.dateMs()
-    this.serial = Math.max(this.serial + 1, serialOf({ timeMs }))
+    this.serial = Math.max(this.serial + 1, getSerial({ timeMs }))
     const event: PikoEvent = {
       id: id ?? this.nextId(),
       type,
@@ -61,6 +61,6 @@ export class EventBus {
 
   private nextId(): string {
     this.count += 1
-    return eventId(this.nodeId, String(this.startedMs), String(this.count))
+    return deriveEventId(this.nodeId, String(this.startedMs), String(this.count))
   }
 }

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { EVENT_PATTERNS, isWanted } from './event-filter.ts'
+import { EVENT_PATTERNS, matchesFilter } from './event-filter.ts'
 
 const OFFLINE = { type: 'endpoint.offline', tenantId: 'acme' } as const
 
-test('isWanted: filters by event type, wildcard and tenant', () => {
+test('matchesFilter: filters by event type, wildcard and tenant', () => {
   const filters = [
     {},
     { events: ['endpoint.offline'] },
@@ -12,7 +12,7 @@ test('isWanted: filters by event type, wildcard and tenant', () => {
     { events: ['node.*'], tenants: ['acme'] },
     { events: ['endpoint.*'], tenants: ['other'] },
   ]
-  expect(filters.map((filter) => isWanted(OFFLINE, filter))).toEqual([
+  expect(filters.map((filter) => matchesFilter(OFFLINE, filter))).toEqual([
     true,
     true,
     true,

@@ -2,15 +2,15 @@ import { EVENT_TYPES, type EventType, type PikoEvent } from './event.ts'
 
 const TYPES = Object.keys(EVENT_TYPES) as [EventType, ...EventType[]]
 
-type Group<Type extends string> = Type extends `${infer Name}.${string}` ? `${Name}.*` : never
+type Wildcard<Type extends string> = Type extends `${infer Name}.${string}` ? `${Name}.*` : never
 
 /** An event type, or a wildcard for all types with the same prefix, such as `endpoint.*`. */
-export type EventPattern = EventType | Group<EventType>
+export type EventPattern = EventType | Wildcard<EventType>
 
 /** All valid event patterns. */
 export const EVENT_PATTERNS: readonly [EventPattern, ...EventPattern[]] = [
   ...TYPES,
-  ...new Set(TYPES.map(groupOf)),
+  ...new Set(TYPES.map(toWildcard)),
 ]
 
 /** Selects events. An empty or omitted list matches everything. */
@@ -20,14 +20,15 @@ export interface EventFilter {
   readonly tenants?: readonly string[] | undefined
 }
 
-export function isWanted(
+export function matchesFilter(
   { type, tenantId }: Pick<PikoEvent, 'type' | 'tenantId'>,
   { events = [], tenants = [] }: EventFilter,
 ): boolean {
-  const isType = events.length === 0 || events.includes(type) || events.includes(groupOf(type))
-  return isType && (tenants.length === 0 || tenants.includes(tenantId))
+  const matchesType =
+    events.length === 0 || events.includes(type) || events.includes(toWildcard(type))
+  return matchesType && (tenants.length === 0 || tenants.includes(tenantId))
 }
 
-function groupOf(type: EventType): Group<EventType> {
-  return `${type.slice(0, type.indexOf('.'))}.*` as Group<EventType>
+function toWildcard(type: EventType): Wildcard<EventType> {
+  return `${type.slice(0, type.indexOf('.'))}.*` as Wildcard<EventType>
 }

@@ -1,4 +1,4 @@
-import { shaped } from '../../std/shape.ts'
+import { shapeValidator } from '../../std/shape.ts'
 
 /**
  * All event types and their descriptions. The meaning of a type must never change, because webhook
@@ -6,8 +6,10 @@ import { shaped } from '../../std/shape.ts'
  */
 export const EVENT_TYPES = {
   'node.joined': 'A node joined the cluster.',
-  'node.unreachable': 'A node stopped responding to its peers, because of a crash or a network partition.',
-  'node.returned': 'An unreachable node is responding again, or a drained node is accepting tunnels again.',
+  'node.unreachable':
+    'A node stopped responding to its peers, because of a crash or a network partition.',
+  'node.returned':
+    'An unreachable node is responding again, or a drained node is accepting tunnels again.',
   'node.draining': 'A node was asked to stop and is moving its agents to other nodes.',
   'node.uninformed': "A node started serving before it had synced the cluster's records.",
   'node.left': 'A node shut down gracefully.',
@@ -18,11 +20,13 @@ export const EVENT_TYPES = {
   'tunnel.connected': 'An agent or SDK program opened a tunnel to a node.',
   'tunnel.disconnected': 'An agent or SDK program lost or closed its tunnel to a node.',
   'agent.enrolled': 'An agent enrolled with a join key. It may still be pending approval.',
-  'agent.reenrolled': 'A re-imaged device took over the name of an enrolled agent, using a new key pair.',
+  'agent.reenrolled':
+    'A re-imaged device took over the name of an enrolled agent, using a new key pair.',
   'agent.waiting': 'A re-imaged or forgotten agent is now pending approval.',
   'agent.duplicated': 'The identity of an enrolled agent is in use on several machines.',
   'port.opened': 'An operator opened a TCP port for an endpoint.',
-  'port.closed': "An endpoint's TCP port was closed: by an operator, on expiry, or along with its tenant.",
+  'port.closed':
+    "An endpoint's TCP port was closed: by an operator, on expiry, or along with its tenant.",
   'certificate.expiring':
     'The certificate for a port or host name expires within 14 days, 7 days or 1 day.',
   'certificate.issued': 'An automatic certificate was issued or renewed for a host name.',
@@ -86,11 +90,11 @@ export interface EventDocument {
  * Returns a sequence number that orders one node's events, even within the same millisecond or
  * after the clock is set back.
  */
-export function serialOf({ serial, timeMs }: Pick<PikoEvent, 'serial' | 'timeMs'>): number {
+export function getSerial({ serial, timeMs }: Pick<PikoEvent, 'serial' | 'timeMs'>): number {
   return serial ?? timeMs * 1_000
 }
 
-export function documentOf(event: PikoEvent): EventDocument {
+export function toEventDocument(event: PikoEvent): EventDocument {
   const { id, type, timeMs, subject, tenantId, nodeId, data } = event
   return {
     id,
@@ -103,7 +107,7 @@ export function documentOf(event: PikoEvent): EventDocument {
   }
 }
 
-const parseShape = shaped({
+const parseShape = shapeValidator({
   id: 'text',
   type: 'text',
   timeMs: 'integer',

@@ -1,14 +1,14 @@
 import { SYSTEM_TIMERS } from '../../net/loop/timers.ts'
 
 /** How long a node that is shutting down waits for its final events to reach peers or webhooks. */
-const WAIT_MS = 1_000
-const CHECK_MS = 20
+const FLUSH_TIMEOUT_MS = 1_000
+const POLL_INTERVAL_MS = 20
 
 /** Waits during shutdown until the node's final events are sent or the timeout expires. */
-export async function lastEventsSent(
+export async function waitForLastEvents(
   areSent: () => boolean,
   timers = SYSTEM_TIMERS,
 ): Promise<void> {
-  const endMs = timers.nowMs() + WAIT_MS
-  while (!areSent() && timers.nowMs() < endMs) await timers.wait(CHECK_MS)
+  const deadlineMs = timers.nowMs() + FLUSH_TIMEOUT_MS
+  while (!areSent() && timers.nowMs() < deadlineMs) await timers.wait(POLL_INTERVAL_MS)
 }

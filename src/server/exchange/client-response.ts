@@ -1,18 +1,18 @@
 import type { BodyFraming } from '../../http1/body/body-framing.ts'
-import type { Fields } from '../../http/fields.ts'
+import type { RawHeaders } from '../../http/headers.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import { withoutHopByHop } from '../../http/hop-by-hop.ts'
 import type { ResponseHandler } from '../../http1/response-reader.ts'
 import type { LocalReply } from '../../net/http/local-reply.ts'
 import type { ResponseWriter, ResponseWriterHandler } from '../../net/edge/client-request.ts'
 import type { BodyObserver } from '../routing/client-exchange.ts'
-import { reportedFailure } from '../routing/failure.ts'
+import { parseReportedFailure } from '../routing/failure.ts'
 
 export interface ClientResponseHandler {
   /** Called when the agent reports that its service did not respond. */
   failed(reply: LocalReply): void
   /** Called when the response starts. Returns the headers to send to the client. */
-  responding(head: ResponseHead): Fields
+  responding(head: ResponseHead): RawHeaders
   /** Called when the client can accept more data. */
   drained(): void
   /** Called when the upstream's response is complete and fully written. */
@@ -30,7 +30,7 @@ export class ClientResponse implements ResponseHandler, ResponseWriterHandler {
   isBlocked = false
   /** The status sent to the client, or 0 before the head is sent. */
   status = 0
-  fields: Fields = []
+  headers: RawHeaders = []
   byteCount = 0
   /** True if the agent's response was replaced with a local error reply. */
   private isReplaced = false
@@ -44,19 +44,19 @@ export class ClientResponse implements ResponseHandler, ResponseWriterHandler {
 
   /** Forwards a 1xx response, unless the final response has already started. */
   informational(head: ResponseHead): void {
-    if (this.writer.hasBegun) return
-    this.writer.informational({ ...head, fields: withoutHopByHop(head.fields) })
+    if (this.writer.headersSent) return
+    this.writer.informational({ ...head, headers: withoutHopByHop(head.headers) })
   }
 
   head(head: ResponseHead, framing: BodyFraming): void {
-    const failure = reportedFailure(head)
+    const failure = parseReportedFailure(head)
     if (failure !== undefined) {
       this.isReplaced = true
       return this.handler.failed(failure)
     }
     this.status = head.status
-    this.fields = this.handler.responding(head)
-    this.writer.head({ ...head, fields: this.fields }, framing)
+    this.headers = this.handler.responding(head)
+    this.writer.head({ ...head, headers: this.headers }, framing)
   }
 
   data(bytes: Uint8Array): void {
@@ -66,7 +66,7 @@ export class ClientResponse implements ResponseHandler, ResponseWriterHandler {
     if (!this.writer.data(bytes)) this.isBlocked = true
   }
 
-  end(trailers: Fields): void {
+  end(trailers: RawHeaders): void {
     if (this.isReplaced) return
     this.writer.end(trailers)
     this.handler.responded()
@@ -74,15 +74,15 @@ export class ClientResponse implements ResponseHandler, ResponseWriterHandler {
 
   /** Sends a local reply. No other response may have started. */
   sendReply(reply: LocalReply): void {
-    const { status, fields, byteCount } = this.writer.sendReply(reply)
+    const { status, headers, byteCount } = this.writer.sendReply(reply)
     this.status = status
-    this.fields = fields
+    this.headers = headers
     this.byteCount = byteCount
   }
 
   /** Aborts a response that cannot be completed. */
-  truncate(why: LocalReply): void {
-    this.writer.abort(why)
+  truncate(reason: LocalReply): void {
+    this.writer.abort(reason)
   }
 
   // Called by the writer.

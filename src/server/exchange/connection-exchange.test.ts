@@ -63,7 +63,7 @@ function asked({ early = '', isGone = false } = {}, ...picks: (FakeUpstream | un
     target: '/',
     host: 'e',
     endpointId: 'e',
-    fields: [],
+    headers: [],
   }
   const exchange = new ConnectionExchange(
     client.asSocket,
@@ -74,7 +74,7 @@ function asked({ early = '', isGone = false } = {}, ...picks: (FakeUpstream | un
       release: () => events.push('release'),
     },
     {
-      early: Buffer.from(early),
+      earlyData: Buffer.from(early),
       webSocket: {
         halfCloses: true,
         accept: (bytes, halfCloses, opened) => {
@@ -227,7 +227,7 @@ test('TCP: a client that disconnects just as the service connects is logged as 4
 test('TCP: shutdown aborts the client, but the service still gets the data already sent', () => {
   const { upstream, transport, exchange } = asked()
   upstream.stream.opened()
-  exchange.disappear()
+  exchange.resetAbandoned()
   expect(upstream.stream.calls).toEqual(['open', 'finish'])
   expect(transport.closeCode).toBe(4_001)
 })

@@ -2,10 +2,13 @@ import type { Socket } from 'node:net'
 import type { ConnectionCounters, CountedConnection } from '../../metrics/connection-metrics.ts'
 import { spliceStreams } from '../../mux/stream-splice.ts'
 import type { InFlight } from '../../net/edge/client-request.ts'
-import { type LocalReply, replyBytes } from '../../net/http/local-reply.ts'
-import { ofProxyPort } from '../../net/http/port-routes.ts'
+import { type LocalReply, serializeReply } from '../../net/http/local-reply.ts'
+import { tagProxyPort } from '../../net/http/port-routes.ts'
 import { abortSocket } from '../../net/socket/abort-socket.ts'
-import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
+import type {
+  TrackedConnection,
+  AbandonedConnections,
+} from '../../net/socket/abandoned-connections.ts'
 import { Splice } from '../../net/socket/socket-splice.ts'
 import type { MessageTransport } from '../../websocket/message-transport.ts'
 import { WebSocketStream } from '../../websocket/tcp-stream.ts'
@@ -14,30 +17,34 @@ import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import { Attempts, type AttemptsOptions, type Route } from '../routing/attempts.ts'
 import type { ClientExchange } from '../routing/client-exchange.ts'
 import type { Upstream } from '../upstreams/upstream.ts'
-import { CLIENT_PROBE_MS, WaitingSocket } from './waiting-socket.ts'
+import { CLIENT_KEEP_ALIVE_MS, WaitingSocket } from './waiting-socket.ts'
 
 /** A TCP client's pending WebSocket upgrade. */
-interface AskedWebSocket {
+interface PendingWebSocket {
   /** Whether the client supports half-close. */
   readonly halfCloses: boolean
   /** Completes the handshake and calls `opened`, unless the client has disconnected. */
-  accept(early: Buffer, halfCloses: boolean, opened: (transport: MessageTransport) => void): void
+  accept(
+    earlyData: Buffer,
+    halfCloses: boolean,
+    opened: (transport: MessageTransport) => void,
+  ): void
   /** Called when the client sends too many frames without data. Its connection is closed. */
   readonly flooded: () => void
 }
 
 export interface ConnectionExchangeOptions {
   /** The bytes that followed the request, or the TLS ClientHello. */
-  readonly early: Buffer
+  readonly earlyData: Buffer
   /** If omitted, the socket carries the service's protocol directly. */
-  readonly webSocket?: AskedWebSocket
+  readonly webSocket?: PendingWebSocket
   /** `counters` and `connections` both track the connection while it is spliced. */
   readonly counters: Pick<ConnectionCounters, 'opened' | 'closed'>
-  readonly connections: Pick<DisappearedClients<ClientConnection>, 'add' | 'remove'>
+  readonly connections: Pick<AbandonedConnections<TrackedConnection>, 'add' | 'remove'>
 }
 
 /** Maps HTTP statuses to TLS alerts. All other statuses map to internal_error (RFC 8446 §6). */
-const ALERTS = new Map([
+const TLS_ALERTS = new Map([
   [403, 49], // access_denied
   [421, 112], // unrecognized_name
 ])
@@ -54,14 +61,14 @@ const INTERNAL_ERROR = 80
  *            └─ no upstream: error response, TLS alert or reset ─▶ closed
  */
 export class ConnectionExchange
-  implements ClientExchange, InFlight, ClientConnection, CountedConnection
+  implements ClientExchange, InFlight, TrackedConnection, CountedConnection
 {
   private readonly socket: Socket
   private readonly options: ConnectionExchangeOptions
-  private readonly waiting: WaitingSocket
+  private readonly waitingSocket: WaitingSocket
   private readonly attempts: Attempts
   /** True if the client connected to a TCP port, so its protocol is unknown. */
-  private readonly isOfPort: boolean
+  private readonly isTcpPort: boolean
   private upstream: Upstream | undefined
   /** The client's side of the splice, if it is a WebSocket rather than a raw socket. */
   private client: WebSocketStream | undefined
@@ -69,22 +76,22 @@ export class ConnectionExchange
   /** Handles data from the stream once it is spliced. */
   private fromTunnel: StreamHandler | undefined
   status = 0
-  readonly responseFields = []
+  readonly responseHeaders = []
 
   constructor(socket: Socket, attempts: AttemptsOptions, options: ConnectionExchangeOptions) {
     this.socket = socket
     this.options = options
-    this.isOfPort = attempts.request.protocol === 'TCP'
-    this.waiting = new WaitingSocket(socket, options.early, this.isOfPort)
+    this.isTcpPort = attempts.request.protocol === 'TCP'
+    this.waitingSocket = new WaitingSocket(socket, options.earlyData, this.isTcpPort)
     this.attempts = new Attempts(this, attempts)
   }
 
   get fromClientBytes(): number {
-    return this.isBare ? this.socket.bytesRead : (this.client?.receivedBytes ?? 0)
+    return this.isRawSocket ? this.socket.bytesRead : (this.client?.receivedBytes ?? 0)
   }
 
   get toClientBytes(): number {
-    return this.isBare ? this.socket.bytesWritten : (this.client?.sentBytes ?? 0)
+    return this.isRawSocket ? this.socket.bytesWritten : (this.client?.sentBytes ?? 0)
   }
 
   get requestBytes(): number {
@@ -111,15 +118,15 @@ export class ConnectionExchange
     this.attempts.reply(reply)
   }
 
-  cut(why: LocalReply): boolean {
+  cut(reason: LocalReply): boolean {
     if (this.status === 101) abortSocket(this.socket)
-    else if (this.attempts.isOver) return false
-    else this.reply(why)
+    else if (this.attempts.isDone) return false
+    else this.reply(reason)
     return true
   }
 
-  disappear(): void {
-    if (this.splice !== undefined) return this.splice.disappear()
+  resetAbandoned(): void {
+    if (this.splice !== undefined) return this.splice.resetAbandoned()
     this.attempts.stream?.finish()
     this.client?.reset()
   }
@@ -141,11 +148,11 @@ export class ConnectionExchange
   sendReply(reply: LocalReply): void {
     const { status } = reply
     this.status = status
-    if (this.isOfPort) return abortSocket(this.socket)
+    if (this.isTcpPort) return abortSocket(this.socket)
     // A fatal alert is the only response that a TLS client can read.
-    const alert = Buffer.of(21, 3, 3, 0, 2, 2, ALERTS.get(status) ?? INTERNAL_ERROR)
-    this.socket.write(this.isBare ? alert : replyBytes(ofProxyPort(reply)))
-    this.waiting.close()
+    const alert = Buffer.of(21, 3, 3, 0, 2, 2, TLS_ALERTS.get(status) ?? INTERNAL_ERROR)
+    this.socket.write(this.isRawSocket ? alert : serializeReply(tagProxyPort(reply)))
+    this.waitingSocket.close()
   }
 
   // Called by the stream, until it is spliced.
@@ -180,7 +187,7 @@ export class ConnectionExchange
     this.attempts.failed(error)
   }
 
-  private get isBare(): boolean {
+  private get isRawSocket(): boolean {
     return this.options.webSocket === undefined
   }
 
@@ -188,20 +195,20 @@ export class ConnectionExchange
   private connect(): void {
     const { socket } = this
     const { webSocket } = this.options
-    const { stream, isOver } = this.attempts
-    if (isOver || stream === undefined) return
-    const early = this.waiting.stopWaiting()
+    const { stream, isDone } = this.attempts
+    if (isDone || stream === undefined) return
+    const earlyData = this.waitingSocket.stopWaiting()
     const halfCloses = this.upstream?.halfCloses !== false && webSocket?.halfCloses !== false
     if (webSocket === undefined) {
-      this.connected()
+      this.markConnected()
       this.fromTunnel = this.splice = new Splice(stream, socket, undefined, halfCloses)
-      if (stream.write(early)) socket.resume()
+      if (stream.write(earlyData)) socket.resume()
       else socket.pause()
       if (socket.readableEnded) this.splice.socketEnded()
       return
     }
-    webSocket.accept(early, halfCloses, (transport) => {
-      this.connected()
+    webSocket.accept(earlyData, halfCloses, (transport) => {
+      this.markConnected()
       this.client = new WebSocketStream(transport, { halfCloses, flooded: webSocket.flooded })
       this.fromTunnel = spliceStreams(this.client, stream).fromB
     })
@@ -209,10 +216,10 @@ export class ConnectionExchange
     if (this.client === undefined) stream.reset()
   }
 
-  private connected(): void {
+  private markConnected(): void {
     this.status = 101
     this.attempts.done()
-    this.socket.setKeepAlive(true, CLIENT_PROBE_MS)
+    this.socket.setKeepAlive(true, CLIENT_KEEP_ALIVE_MS)
     this.options.counters.opened(this)
     this.options.connections.add(this)
   }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { forwardedTrailers } from './forwarded-trailers.ts'
+import { filterTrailers } from './forwarded-trailers.ts'
 
 test('filterTrailers: keeps only headers that are allowed as trailers', () => {
   const names = ['Host', 'Trailer', 'x-piko-forward', 'Transfer-Encoding', 'X-Real-IP', 'X_Host']
@@ -10,5 +10,5 @@ test('filterTrailers: keeps only headers that are allowed as trailers', () => {
     'Remote_Groups',
     'X-Auth-Request-User',
   ].flatMap((name) => [name, 'x'])
-  expect(forwardedTrailers(['X-Sum', '1', ...refused, 'b', '2'])).toEqual(['X-Sum', '1', 'b', '2'])
+  expect(filterTrailers(['X-Sum', '1', ...refused, 'b', '2'])).toEqual(['X-Sum', '1', 'b', '2'])
 })

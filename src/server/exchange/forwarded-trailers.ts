@@ -1,18 +1,19 @@
-import type { Fields } from '../../http/fields.ts'
-import { mayTrail } from '../../http1/body/trailers.ts'
-import { isOfForwardServer } from '../access/caller-fields.ts'
-import { fieldKind } from '../edge/identity-fields.ts'
+import type { RawHeaders } from '../../http/headers.ts'
+import { isAllowedTrailer } from '../../http1/body/trailers.ts'
+import { isForwardAuthHeader } from '../access/caller-headers.ts'
+import { getHeaderKind } from '../edge/identity-headers.ts'
 
 /**
  * Filters a client's trailers, removing identity headers and those that are not allowed as
  * trailers.
  */
-export function forwardedTrailers(trailers: Readonly<Fields>): Fields {
-  const kept: Fields = []
+export function filterTrailers(trailers: Readonly<RawHeaders>): RawHeaders {
+  const kept: RawHeaders = []
   for (let i = 0; i < trailers.length; i += 2) {
     const name = trailers[i] as string
-    const isOrdinary = fieldKind(name) === 'ordinary' && !isOfForwardServer(name)
-    if (isOrdinary && mayTrail(name.toLowerCase())) kept.push(name, trailers[i + 1] as string)
+    const isOrdinary = getHeaderKind(name) === 'ordinary' && !isForwardAuthHeader(name)
+    if (isOrdinary && isAllowedTrailer(name.toLowerCase()))
+      kept.push(name, trailers[i + 1] as string)
   }
   return kept
 }

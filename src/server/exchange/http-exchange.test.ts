@@ -35,7 +35,7 @@ async function exchanged(request: string, ...picks: (FakeUpstream | undefined)[]
   const slowBodies = new SlowBodies({
     idleMs: 1_000,
     minRate: 0,
-    exceeded: (limit) => exceeded.push(limit),
+    onExceeded: (limit) => exceeded.push(limit),
   })
   const exchanges: HttpExchange[] = []
   const take = (asked: Http1Request): void => {
@@ -44,7 +44,7 @@ async function exchanged(request: string, ...picks: (FakeUpstream | undefined)[]
       { body, response },
       {
         shared: port,
-        request: readEdgeRequest(asked.head, { fieldsMax: 100 }) as EdgeRequest,
+        request: readEdgeRequest(asked.head, { headersMax: 100 }) as EdgeRequest,
         timeoutMs: TIMEOUT_MS,
         release: () => {},
       },

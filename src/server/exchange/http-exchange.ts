@@ -1,5 +1,5 @@
 import { HAS_TRAILERS, withLateTrailers } from '../../protocol/late-trailers.ts'
-import type { Fields } from '../../http/fields.ts'
+import type { RawHeaders } from '../../http/headers.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import { ResponseReader } from '../../http1/response-reader.ts'
 import type { BufferBudget } from '../../mux/buffer-budget.ts'
@@ -49,12 +49,12 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
   private readonly hasLateTrailers: boolean
   private upload: Upload | undefined
   /** Response bytes for which flow control credit has not been returned to the upstream yet. */
-  private owedBytes = 0
+  private uncreditedBytes = 0
   /**
    * Releases the budget reservation. Set while the tail of a complete response is buffered for the
    * client.
    */
-  private releaseRest: (() => void) | undefined
+  private releaseBufferedTail: (() => void) | undefined
 
   constructor(
     { body, response }: Pick<ClientRequest, 'body' | 'response'>,
@@ -84,8 +84,8 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
     return this.response.status
   }
 
-  get responseFields(): Readonly<Fields> {
-    return this.response.fields
+  get responseHeaders(): Readonly<RawHeaders> {
+    return this.response.headers
   }
 
   get requestBytes(): number {
@@ -116,20 +116,21 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
    * Aborts the exchange. A request that the upstream has fully received may still get its response,
    * since the service will act on it anyway. If that response is streamed, a later call aborts it.
    */
-  cut(why: LocalReply): boolean {
-    if (this.attempts.isOver) return false
-    if (this.status === 0 && this.isUploaded && this.attempts.leaveToUpstream(why)) return false
-    this.reply(why)
+  cut(reason: LocalReply): boolean {
+    if (this.attempts.isDone) return false
+    if (this.status === 0 && this.isUploaded && this.attempts.letUpstreamFinish(reason))
+      return false
+    this.reply(reason)
     return true
   }
 
   // Called by Attempts.
 
   begin(stream: Stream, head: string, upstream: Upstream): void {
-    const isLate = this.hasLateTrailers && upstream.readsLateTrailers === true
-    const hasTrailers = isLate && this.framing === 'length'
+    const useLateTrailers = this.hasLateTrailers && upstream.readsLateTrailers === true
+    const hasTrailers = useLateTrailers && this.framing === 'length'
     const framing = hasTrailers ? 'length-and-trailers' : this.framing
-    stream.write(encodeLatin1(isLate ? withLateTrailers(head, hasTrailers) : head))
+    stream.write(encodeLatin1(useLateTrailers ? withLateTrailers(head, hasTrailers) : head))
     if (framing === 'none') return
     if (this.upload !== undefined) {
       this.upload.redirect(stream, framing)
@@ -140,11 +141,11 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
   }
 
   private startUpload(stream: Stream, framing: UploadFraming): void {
-    const progress = (bytes: Uint8Array): void => {
+    const onData = (bytes: Uint8Array): void => {
       this.attempts.renewDeadline()
       this.observer?.requestData(bytes)
     }
-    this.upload = new Upload(this.body, stream, { framing, progress })
+    this.upload = new Upload(this.body, stream, { framing, onData })
   }
 
   rewind(): boolean {
@@ -153,7 +154,7 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
 
   expired(): boolean {
     if (!this.awaitsClient) return false
-    this.options.slowBodies.stalled(this)
+    this.options.slowBodies.abortStalled(this)
     return true
   }
 
@@ -162,21 +163,21 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
     this.discardUpload()
   }
 
-  breakOff(why: LocalReply): void {
-    this.response.truncate(why)
+  abortResponse(reason: LocalReply): void {
+    this.response.truncate(reason)
   }
 
   // Called by the stream.
 
   data(bytes: Uint8Array): void {
     const { attempts, response, reader } = this
-    if (attempts.isOver) return attempts.receivedBehind(bytes)
+    if (attempts.isDone) return attempts.receivedAfterResponse(bytes)
     attempts.received()
-    this.upload?.settle()
-    this.owedBytes += bytes.length
+    this.upload?.commit()
+    this.uncreditedBytes += bytes.length
     const rest = reader.push(bytes)
-    if (attempts.isOver) {
-      if (rest.length > 0) attempts.receivedBehind(rest)
+    if (attempts.isDone) {
+      if (rest.length > 0) attempts.receivedAfterResponse(rest)
     } else if (reader.violation !== undefined) {
       this.reply(malformedResponse(reader.violation))
     } else if (!response.isBlocked) {
@@ -185,7 +186,7 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
   }
 
   end(): void {
-    if (this.attempts.isOver || this.reader.finish() !== 'truncated') return
+    if (this.attempts.isDone || this.reader.finish() !== 'truncated') return
     this.reply(TRUNCATED_RESPONSE)
   }
 
@@ -207,25 +208,25 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
     this.reply(reply)
   }
 
-  responding(head: ResponseHead): Fields {
+  responding(head: ResponseHead): RawHeaders {
     const { attempts, reader } = this
-    const fields = attempts.responding(head)
+    const headers = attempts.responding(head)
     // Start the upload only after the upgrade. A service that declined would parse the data as its
     // next request.
     if (reader.upgraded) this.startUpload(attempts.stream as Stream, 'until-end')
-    return fields
+    return headers
   }
 
   drained(): void {
-    const { owedBytes } = this
-    this.owedBytes = 0
-    this.attempts.stream?.consumed(owedBytes)
+    const { uncreditedBytes } = this
+    this.uncreditedBytes = 0
+    this.attempts.stream?.consumed(uncreditedBytes)
   }
 
   responded(): void {
     const { attempts } = this
     attempts.done()
-    if (this.response.isBlocked) this.keepRest()
+    if (this.response.isBlocked) this.reserveBufferedTail()
     if (this.isUploaded) {
       attempts.stream?.end()
     } else {
@@ -235,40 +236,45 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
     }
   }
 
-  tooSlow(): void {
+  abortSlowBody(): void {
     this.reply(ERROR_REPLIES.requestTimeout)
   }
 
   /** Called when the response has been sent or the client connection has closed. */
   clientDone(resetCode?: number): void {
     if (this.attempts.isClosed) return
-    this.forgetRest()
+    this.releaseReservation()
     this.attempts.close(resetCode)
-    if (this.upload !== undefined) this.options.slowBodies.forget(this)
+    if (this.upload !== undefined) this.options.slowBodies.unwatch(this)
   }
 
   /**
    * Charges the unsent response bytes to the buffer budget, because the stream is about to close
    * and stop accounting for them.
    */
-  private keepRest(): void {
-    const { owedBytes: heldBytes, attempts, options } = this
+  private reserveBufferedTail(): void {
+    const { uncreditedBytes: heldBytes, attempts, options } = this
     const client = attempts.stream?.client ?? ''
     let isEvicted = false
     const evict = (): void => {
       isEvicted = true
-      this.forgetRest()
+      this.releaseReservation()
       options.evicted(client)
       this.response.truncate(EVICTED_RESPONSE)
     }
     this.drained()
-    this.releaseRest = options.budget.keep({ heldBytes, client, movedMs: performance.now(), evict })
-    if (isEvicted) this.forgetRest()
+    this.releaseBufferedTail = options.budget.keep({
+      heldBytes,
+      client,
+      lastProgressMs: performance.now(),
+      evict,
+    })
+    if (isEvicted) this.releaseReservation()
   }
 
-  private forgetRest(): void {
-    this.releaseRest?.()
-    this.releaseRest = undefined
+  private releaseReservation(): void {
+    this.releaseBufferedTail?.()
+    this.releaseBufferedTail = undefined
   }
 
   private get isUploaded(): boolean {

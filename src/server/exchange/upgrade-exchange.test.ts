@@ -6,7 +6,10 @@ import {
   fakeUpstream,
   routeTo,
 } from '../../../test/support/fake-upstream.ts'
-import { DisappearedClients, type ClientConnection } from '../../net/socket/disappeared-clients.ts'
+import {
+  AbandonedConnections,
+  type TrackedConnection,
+} from '../../net/socket/abandoned-connections.ts'
 import { UpgradeExchange } from './upgrade-exchange.ts'
 
 const TIMEOUT_MS = 10_000
@@ -25,7 +28,7 @@ afterEach(() => {
 
 /** Sets up a client that has requested an upgrade. */
 function asked(
-  { body = '', early = '', mayKeep = true } = {},
+  { body = '', early = '', mayKeepAlive = true } = {},
   ...picks: (FakeUpstream | undefined)[]
 ) {
   const [upstream = fakeUpstream()] = picks
@@ -33,15 +36,15 @@ function asked(
   const client = new FakeSocket()
   onTestFinished(() => void client.destroy())
   const kept: string[] = []
-  const connections = new DisappearedClients<ClientConnection>()
-  const fields = ['Upgrade', 'chat', 'Connection', 'Upgrade']
+  const connections = new AbandonedConnections<TrackedConnection>()
+  const headers = ['Upgrade', 'chat', 'Connection', 'Upgrade']
   const request = {
     protocol: 'HTTP/1.1' as const,
     method: 'GET',
     target: '/',
     host: 'e',
     endpointId: 'e',
-    fields,
+    headers,
   }
   const exchange = new UpgradeExchange(
     client.asSocket,
@@ -53,10 +56,10 @@ function asked(
     },
     {
       body: Buffer.from(body),
-      early: Buffer.from(early),
-      declined: () => {},
-      mayKeep: () => mayKeep,
-      kept: (bytes) => kept.push(bytes.toString()),
+      earlyData: Buffer.from(early),
+      onDeclined: () => {},
+      mayKeepAlive: () => mayKeepAlive,
+      onKeepAlive: (bytes) => kept.push(bytes.toString()),
       upgrade: 'chat',
       headBytesMax: 16_384,
       connections,
@@ -190,7 +193,7 @@ test('UpgradeExchange: preserves chunked encoding and trailers', async () => {
 
 test('UpgradeExchange: closes after the response if keep-alive is not allowed', async () => {
   const response = 'HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi'
-  const cases = [{ mayKeep: false }, { early: 'of the new protocol' }]
+  const cases = [{ mayKeepAlive: false }, { early: 'of the new protocol' }]
   for (const options of cases) {
     const { client, kept, send } = asked(options)
     await send(response)

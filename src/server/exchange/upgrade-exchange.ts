@@ -1,49 +1,52 @@
 import type { Socket } from 'node:net'
 import type { BodyFraming } from '../../http1/body/body-framing.ts'
-import type { Fields } from '../../http/fields.ts'
+import type { RawHeaders } from '../../http/headers.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import { formatResponseHead } from '../../http1/head/head-writer.ts'
-import { wantsUpgrade, withoutHopByHop } from '../../http/hop-by-hop.ts'
+import { getUpgradeProtocols, withoutHopByHop } from '../../http/hop-by-hop.ts'
 import { type ResponseHandler, ResponseReader } from '../../http1/response-reader.ts'
 import type { InFlight } from '../../net/edge/client-request.ts'
 import { encodeChunk, encodeLastChunk } from '../../net/http/chunked-body.ts'
-import { type LocalReply, replyBytes, renderReply } from '../../net/http/local-reply.ts'
+import { type LocalReply, serializeReply, renderReply } from '../../net/http/local-reply.ts'
 import { decodeLatin1, encodeLatin1 } from '../../net/http/latin1.ts'
 import { abortSocket } from '../../net/socket/abort-socket.ts'
 import { Splice } from '../../net/socket/socket-splice.ts'
-import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
+import type {
+  TrackedConnection,
+  AbandonedConnections,
+} from '../../net/socket/abandoned-connections.ts'
 import { assert } from '../../std/assert.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream } from '../../yamux/session.ts'
 import { Attempts, type AttemptsOptions, type Route } from '../routing/attempts.ts'
 import type { ClientExchange } from '../routing/client-exchange.ts'
-import { malformedResponse, reportedFailure, TRUNCATED_RESPONSE } from '../routing/failure.ts'
-import { CLIENT_PROBE_MS, WaitingSocket } from './waiting-socket.ts'
+import { malformedResponse, parseReportedFailure, TRUNCATED_RESPONSE } from '../routing/failure.ts'
+import { CLIENT_KEEP_ALIVE_MS, WaitingSocket } from './waiting-socket.ts'
 
 export interface UpgradeExchangeOptions {
   /** The request body, framed as declared in the head. Empty if there is none. */
   readonly body: Uint8Array
   /** Bytes that the client sent right after its request. */
-  readonly early: Buffer
+  readonly earlyData: Buffer
   /** Called when the service starts a response other than 101. */
-  readonly declined: () => void
+  readonly onDeclined: () => void
   /** Whether the client connection may be kept alive if the upgrade is declined. */
-  readonly mayKeep: () => boolean
+  readonly mayKeepAlive: () => boolean
   /**
    * Called once if the connection is kept alive. `earlyData` holds the first bytes of the next
    * request.
    */
-  readonly kept: (early: Buffer) => void
+  readonly onKeepAlive: (earlyData: Buffer) => void
   /** The protocol that the client requested. */
   readonly upgrade: string
   readonly headBytesMax: number
   /** Tracks the connection after it has been upgraded. */
-  readonly connections: Pick<DisappearedClients<ClientConnection>, 'add' | 'remove'>
+  readonly connections: Pick<AbandonedConnections<TrackedConnection>, 'add' | 'remove'>
 }
 
 type State =
   | { readonly kind: 'waiting' }
-  | { readonly kind: 'responding'; readonly isChunked: boolean; readonly keepsClient: boolean }
+  | { readonly kind: 'responding'; readonly isChunked: boolean; readonly isKeepAlive: boolean }
   | { readonly kind: 'spliced'; readonly splice: Splice }
   | { readonly kind: 'kept' }
   | { readonly kind: 'closing' }
@@ -57,7 +60,7 @@ type State =
  *        ├─────other response──▶ responding ──▶ kept, closing
  *        └─────error response──▶ closing
  */
-export class UpgradeExchange implements ClientExchange, InFlight, ClientConnection {
+export class UpgradeExchange implements ClientExchange, InFlight, TrackedConnection {
   private readonly socket: Socket
   private readonly options: UpgradeExchangeOptions
   private readonly reader: ResponseReader
@@ -66,20 +69,20 @@ export class UpgradeExchange implements ClientExchange, InFlight, ClientConnecti
    * Buffers the client's bytes until the 101. A service that declines the upgrade would parse them
    * as a request.
    */
-  private readonly waiting: WaitingSocket
+  private readonly waitingSocket: WaitingSocket
   private readonly bytesReadBefore: number
   private readonly bytesWrittenBefore: number
   private state: State = { kind: 'waiting' }
-  private owedBytes = 0
+  private uncreditedBytes = 0
   status = 0
-  responseFields: Fields = []
+  responseHeaders: RawHeaders = []
 
   constructor(socket: Socket, attempts: AttemptsOptions, options: UpgradeExchangeOptions) {
     this.socket = socket
     this.options = options
     this.bytesReadBefore = socket.bytesRead
     this.bytesWrittenBefore = socket.bytesWritten
-    this.waiting = new WaitingSocket(socket, options.early)
+    this.waitingSocket = new WaitingSocket(socket, options.earlyData)
     this.reader = new ResponseReader(this.responseHandler, {
       requestMethod: attempts.request.method,
       mayUpgrade: true,
@@ -87,12 +90,12 @@ export class UpgradeExchange implements ClientExchange, InFlight, ClientConnecti
       decodeLatin1,
     })
     this.attempts = new Attempts(this, attempts)
-    socket.on('drain', this.repay)
+    socket.on('drain', this.returnCredit)
   }
 
   get requestBytes(): number {
-    const { body, early } = this.options
-    return this.socket.bytesRead - this.bytesReadBefore + body.length + early.length
+    const { body, earlyData } = this.options
+    return this.socket.bytesRead - this.bytesReadBefore + body.length + earlyData.length
   }
 
   get responseBytes(): number {
@@ -107,10 +110,10 @@ export class UpgradeExchange implements ClientExchange, InFlight, ClientConnecti
     this.attempts.reply(reply)
   }
 
-  cut(why: LocalReply): boolean {
+  cut(reason: LocalReply): boolean {
     if (this.state.kind === 'spliced') abortSocket(this.socket)
-    else if (this.attempts.isOver) return false
-    else this.reply(why)
+    else if (this.attempts.isDone) return false
+    else this.reply(reason)
     return true
   }
 
@@ -122,7 +125,7 @@ export class UpgradeExchange implements ClientExchange, InFlight, ClientConnecti
     return this.state.kind === 'spliced' ? this.state.splice.progress : 0
   }
 
-  disappear(): void {
+  resetAbandoned(): void {
     this.attempts.stream?.finish()
     abortSocket(this.socket)
   }
@@ -143,13 +146,13 @@ export class UpgradeExchange implements ClientExchange, InFlight, ClientConnecti
 
   sendReply(reply: LocalReply): void {
     this.status = reply.status
-    this.responseFields = renderReply(reply).fields
+    this.responseHeaders = renderReply(reply).headers
     this.state = { kind: 'closing' }
-    this.socket.write(replyBytes(reply))
-    this.waiting.close()
+    this.socket.write(serializeReply(reply))
+    this.waitingSocket.close()
   }
 
-  breakOff(): void {
+  abortResponse(): void {
     this.state = { kind: 'closing' }
     abortSocket(this.socket)
   }
@@ -158,17 +161,17 @@ export class UpgradeExchange implements ClientExchange, InFlight, ClientConnecti
 
   data(bytes: Uint8Array): void {
     const { attempts, reader } = this
-    if (attempts.isOver) return
+    if (attempts.isDone) return
     attempts.received()
-    this.owedBytes += bytes.length
+    this.uncreditedBytes += bytes.length
     const rest = reader.push(bytes)
     if (reader.upgraded) this.splice(attempts.stream as Stream, rest)
     else if (reader.violation !== undefined) this.reply(malformedResponse(reader.violation))
-    else if (!this.socket.writableNeedDrain) this.repay()
+    else if (!this.socket.writableNeedDrain) this.returnCredit()
   }
 
   end(): void {
-    if (this.attempts.isOver || this.reader.finish() !== 'truncated') return
+    if (this.attempts.isDone || this.reader.finish() !== 'truncated') return
     this.reply(TRUNCATED_RESPONSE)
   }
 
@@ -186,82 +189,83 @@ export class UpgradeExchange implements ClientExchange, InFlight, ClientConnecti
 
   /** Called by the response reader. */
   private readonly responseHandler: ResponseHandler = {
-    informational: (head) => this.writeHead(head, withoutHopByHop(head.fields)),
+    informational: (head) => this.writeHead(head, withoutHopByHop(head.headers)),
     head: (head, framing) => this.respond(head, framing),
     data: (bytes) => {
       if (this.state.kind !== 'responding') return
-      for (const piece of this.state.isChunked ? encodeChunk(bytes) : [bytes])
-        this.socket.write(piece)
+      for (const chunk of this.state.isChunked ? encodeChunk(bytes) : [bytes])
+        this.socket.write(chunk)
     },
     end: (trailers) => {
-      if (this.state.kind === 'responding') this.responded(trailers)
+      if (this.state.kind === 'responding') this.finishResponse(trailers)
     },
   }
 
   private respond(head: ResponseHead, framing: BodyFraming): void {
-    const failure = reportedFailure(head)
+    const failure = parseReportedFailure(head)
     if (failure !== undefined) return this.reply(failure)
-    this.responseFields = this.attempts.responding(head)
+    this.responseHeaders = this.attempts.responding(head)
     this.status = head.status
-    const { mayKeep, upgrade } = this.options
+    const { mayKeepAlive, upgrade } = this.options
     if (head.status === 101) {
-      const protocol = wantsUpgrade(head.fields) ?? upgrade
-      const switching = ['Connection', 'Upgrade', 'Upgrade', protocol]
-      return this.writeHead(head, [...this.responseFields, ...switching])
+      const protocol = getUpgradeProtocols(head.headers) ?? upgrade
+      const upgradeHeaders = ['Connection', 'Upgrade', 'Upgrade', protocol]
+      return this.writeHead(head, [...this.responseHeaders, ...upgradeHeaders])
     }
-    this.options.declined()
+    this.options.onDeclined()
     const isChunked = framing.kind === 'chunked'
-    const keepsClient = framing.kind !== 'until-close' && this.waiting.isQuiet && mayKeep()
-    const connection = ['Connection', keepsClient ? 'keep-alive' : 'close']
+    const isKeepAlive =
+      framing.kind !== 'until-close' && this.waitingSocket.isQuiet && mayKeepAlive()
+    const connection = ['Connection', isKeepAlive ? 'keep-alive' : 'close']
     const coding = isChunked ? ['Transfer-Encoding', 'chunked'] : []
-    this.state = { kind: 'responding', isChunked, keepsClient }
-    this.writeHead(head, [...this.responseFields, ...connection, ...coding])
+    this.state = { kind: 'responding', isChunked, isKeepAlive }
+    this.writeHead(head, [...this.responseHeaders, ...connection, ...coding])
   }
 
-  private responded(trailers: Fields): void {
+  private finishResponse(trailers: RawHeaders): void {
     const { state, attempts, socket } = this
     assert(state.kind === 'responding', 'a response ends after its head')
     attempts.done()
     attempts.stream?.end()
     if (state.isChunked) socket.write(encodeLastChunk(trailers))
-    if (!state.keepsClient) {
+    if (!state.isKeepAlive) {
       this.state = { kind: 'closing' }
-      return this.waiting.close()
+      return this.waitingSocket.close()
     }
     this.state = { kind: 'kept' }
-    socket.off('drain', this.repay)
+    socket.off('drain', this.returnCredit)
     // Wait for the write to flush, or responses would pile up for a client that does not read.
     socket.write('', () => {
       if (socket.destroyed) return
       attempts.close()
-      this.options.kept(this.waiting.release())
+      this.options.onKeepAlive(this.waitingSocket.release())
     })
   }
 
-  private writeHead(head: ResponseHead, fields: Fields): void {
-    this.socket.write(formatResponseHead({ ...head, minorVersion: 1, fields }), 'latin1')
+  private writeHead(head: ResponseHead, headers: RawHeaders): void {
+    this.socket.write(formatResponseHead({ ...head, minorVersion: 1, headers }), 'latin1')
   }
 
   private splice(stream: Stream, rest: Uint8Array): void {
     const { socket } = this
     this.attempts.done()
-    const early = this.waiting.stopWaiting()
-    if (early.length > 0) stream.write(early)
-    socket.off('drain', this.repay)
-    socket.setKeepAlive(true, CLIENT_PROBE_MS)
+    const earlyData = this.waitingSocket.stopWaiting()
+    if (earlyData.length > 0) stream.write(earlyData)
+    socket.off('drain', this.returnCredit)
+    socket.setKeepAlive(true, CLIENT_KEEP_ALIVE_MS)
     const splice = new Splice(stream, socket)
     this.state = { kind: 'spliced', splice }
     this.options.connections.add(this)
     socket.resume()
     // Return flow control credit for the head only. The splice does so for everything after it.
-    stream.consumed(this.owedBytes - rest.length)
-    this.owedBytes = 0
+    stream.consumed(this.uncreditedBytes - rest.length)
+    this.uncreditedBytes = 0
     if (rest.length > 0) splice.data(rest)
   }
 
-  private readonly repay = (): void => {
-    const { owedBytes } = this
-    this.owedBytes = 0
-    if (owedBytes > 0) this.attempts.stream?.consumed(owedBytes)
+  private readonly returnCredit = (): void => {
+    const { uncreditedBytes } = this
+    this.uncreditedBytes = 0
+    if (uncreditedBytes > 0) this.attempts.stream?.consumed(uncreditedBytes)
   }
 }

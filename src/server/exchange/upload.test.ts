@@ -16,7 +16,7 @@ const streamInto = (pieces: Uint8Array[]) =>
   ({ write: (piece: Uint8Array) => pieces.push(piece) > 0 }) as Stream
 
 test('Upload: buffers the end of a body that arrives between two attempts, even above the limit', () => {
-  const upload = new Upload(BODY, streamInto([]), { framing: 'chunked', progress: () => {} })
+  const upload = new Upload(BODY, streamInto([]), { framing: 'chunked', onData: () => {} })
   upload.data(new Uint8Array(65_526))
   expect(upload.rewind()).toBe(true)
   upload.end([])
@@ -29,7 +29,7 @@ test.each([
   ['length', 'length-and-trailers', 'hia: b\r\n\r\n'],
   ['length-and-trailers', 'length', 'hi'],
 ] as const)('Upload: a body sent as %s is replayed as %s', (framing, next, text) => {
-  const upload = new Upload(BODY, streamInto([]), { framing, progress: () => {} })
+  const upload = new Upload(BODY, streamInto([]), { framing, onData: () => {} })
   upload.data(Buffer.from('hi'))
   upload.end(['a', 'b'])
   upload.rewind()

@@ -1,11 +1,11 @@
 import type { BodyHandler } from '../../http1/body/body-decoder.ts'
-import type { Fields } from '../../http/fields.ts'
-import { REPEATED_BYTES_MAX } from '../../http/idempotent.ts'
+import type { RawHeaders } from '../../http/headers.ts'
+import { RETRY_BUFFER_BYTES_MAX } from '../../http/idempotent.ts'
 import { encodeChunk, encodeLastChunk, encodeTrailers } from '../../net/http/chunked-body.ts'
 import { assert } from '../../std/assert.ts'
 import type { Stream } from '../../yamux/session.ts'
 import type { RequestBody } from '../../net/edge/client-request.ts'
-import { forwardedTrailers } from './forwarded-trailers.ts'
+import { filterTrailers } from './forwarded-trailers.ts'
 
 /** How the upstream detects the end of the body. With `until-end`, it ends when the stream does. */
 export type UploadFraming = 'length' | 'length-and-trailers' | 'chunked' | 'until-end'
@@ -19,17 +19,17 @@ export class Upload implements BodyHandler {
   private readonly body: RequestBody
   private stream: Stream
   private framing: UploadFraming
-  private readonly progress: (bytes: Uint8Array) => void
+  private readonly onData: (bytes: Uint8Array) => void
   /** The number of body bytes received so far. */
   byteCount = 0
   /** Set when the body is complete. */
-  private trailers: Fields | undefined
+  private trailers: RawHeaders | undefined
   /**
    * Everything written so far, for a retry. Undefined once it exceeds the limit or is no longer
    * needed.
    */
-  private kept: Uint8Array[] | undefined = []
-  private keptBytes = 0
+  private replayBuffer: Uint8Array[] | undefined = []
+  private replayBytes = 0
   /**
    * True between two attempts. The end of a paused body may still arrive, and must be buffered even
    * beyond the limit.
@@ -40,12 +40,12 @@ export class Upload implements BodyHandler {
   constructor(
     body: RequestBody,
     stream: Stream,
-    { framing, progress }: { framing: UploadFraming; progress: (bytes: Uint8Array) => void },
+    { framing, onData }: { framing: UploadFraming; onData: (bytes: Uint8Array) => void },
   ) {
     this.body = body
     this.stream = stream
     this.framing = framing
-    this.progress = progress
+    this.onData = onData
     body.read(this)
   }
 
@@ -59,7 +59,7 @@ export class Upload implements BodyHandler {
    * if the body can no longer be replayed.
    */
   rewind(): boolean {
-    if (this.kept === undefined) return false
+    if (this.replayBuffer === undefined) return false
     this.isRewound = true
     this.body.pause()
     return true
@@ -70,19 +70,19 @@ export class Upload implements BodyHandler {
    * the body ends.
    */
   redirect(stream: Stream, framing: UploadFraming): void {
-    assert(this.kept !== undefined, 'the replay buffer holds everything written so far')
+    assert(this.replayBuffer !== undefined, 'the replay buffer holds everything written so far')
     this.isRewound = false
     this.stream = stream
     this.framing = framing
     let writable = true
-    for (const piece of this.kept) writable = stream.write(piece)
+    for (const chunk of this.replayBuffer) writable = stream.write(chunk)
     if (this.trailers !== undefined) this.writeEnd(this.trailers)
     if (writable) this.body.resume()
   }
 
   /** Drops the replay buffer. Once the response has started, the request cannot be retried. */
-  settle(): void {
-    this.kept = undefined
+  commit(): void {
+    this.replayBuffer = undefined
   }
 
   /** Called when the stream can accept more data. */
@@ -94,29 +94,29 @@ export class Upload implements BodyHandler {
 
   data(bytes: Uint8Array): void {
     this.byteCount += bytes.length
-    this.progress(bytes)
+    this.onData(bytes)
     const isChunked = this.framing === 'chunked'
     let writable = true
-    for (const piece of isChunked ? encodeChunk(bytes) : [bytes]) writable = this.write(piece)
+    for (const chunk of isChunked ? encodeChunk(bytes) : [bytes]) writable = this.write(chunk)
     if (!writable) this.body.pause()
   }
 
-  end(trailers: Fields): void {
-    this.trailers = forwardedTrailers(trailers)
+  end(trailers: RawHeaders): void {
+    this.trailers = filterTrailers(trailers)
     this.writeEnd(this.trailers)
   }
 
-  private writeEnd(trailers: Fields): void {
+  private writeEnd(trailers: RawHeaders): void {
     const { framing, stream } = this
     if (framing === 'chunked') stream.write(encodeLastChunk(trailers))
     else if (framing === 'length-and-trailers') stream.write(encodeTrailers(trailers))
     else if (framing === 'until-end') stream.end()
   }
 
-  private write(piece: Uint8Array): boolean {
-    this.keptBytes += piece.length
-    if (this.keptBytes > REPEATED_BYTES_MAX && !this.isRewound) this.kept = undefined
-    this.kept?.push(piece)
-    return this.stream.write(piece)
+  private write(chunk: Uint8Array): boolean {
+    this.replayBytes += chunk.length
+    if (this.replayBytes > RETRY_BUFFER_BYTES_MAX && !this.isRewound) this.replayBuffer = undefined
+    this.replayBuffer?.push(chunk)
+    return this.stream.write(chunk)
   }
 }

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { closeGently } from '../../net/socket/close-gently.ts'
+import { closeGracefully } from '../../net/socket/close-gracefully.ts'
 
 /** How much to buffer from a client that writes before its upgrade is accepted. */
 const EARLY_BYTES_MAX = 64 * 1024
@@ -11,30 +11,30 @@ const EARLY_BYTES_MAX = 64 * 1024
  */
 export class WaitingSocket {
   private readonly socket: Socket
-  private readonly early: Buffer[]
+  private readonly earlyData: Buffer[]
   private earlyBytes: number
 
   /**
    * `earlyData` followed the request. `allowsHalfClose` is for raw TCP clients, which may already
    * have sent everything.
    */
-  constructor(socket: Socket, early: Buffer, mayEnd = false) {
+  constructor(socket: Socket, earlyData: Buffer, allowsHalfClose = false) {
     this.socket = socket
-    this.early = [early]
-    this.earlyBytes = early.length
-    socket.on('error', this.left)
-    socket.on('data', this.keepEarly)
-    if (mayEnd) return
-    socket.once('end', this.left)
+    this.earlyData = [earlyData]
+    this.earlyBytes = earlyData.length
+    socket.on('error', this.onDisconnect)
+    socket.on('data', this.bufferEarlyData)
+    if (allowsHalfClose) return
+    socket.once('end', this.onDisconnect)
     // The FIN may have arrived while an earlier request was being served.
-    if (socket.readableEnded) process.nextTick(this.left)
+    if (socket.readableEnded) process.nextTick(this.onDisconnect)
   }
 
   /** Stops buffering and returns the buffered data. */
   stopWaiting(): Buffer {
-    this.socket.off('data', this.keepEarly)
-    this.socket.off('end', this.left)
-    return Buffer.concat(this.early.splice(0))
+    this.socket.off('data', this.bufferEarlyData)
+    this.socket.off('end', this.onDisconnect)
+    return Buffer.concat(this.earlyData.splice(0))
   }
 
   /** Whether no byte arrived after the request. */
@@ -44,26 +44,26 @@ export class WaitingSocket {
 
   /** Releases the socket for keep-alive reuse, and returns the first bytes of the next request. */
   release(): Buffer {
-    this.socket.off('error', this.left)
+    this.socket.off('error', this.onDisconnect)
     return this.stopWaiting()
   }
 
   /** Closes the socket after a response that declined the upgrade. */
   close(): void {
     this.stopWaiting()
-    closeGently(this.socket)
+    closeGracefully(this.socket)
   }
 
-  private readonly keepEarly = (chunk: Buffer): void => {
-    this.early.push(chunk)
+  private readonly bufferEarlyData = (chunk: Buffer): void => {
+    this.earlyData.push(chunk)
     this.earlyBytes += chunk.length
     if (this.earlyBytes > EARLY_BYTES_MAX) this.socket.pause()
   }
 
-  private readonly left = (): void => {
+  private readonly onDisconnect = (): void => {
     this.socket.destroy()
   }
 }
 
 /** The idle time before TCP keep-alive probes start on an upgraded or raw connection. */
-export const CLIENT_PROBE_MS = 15_000
+export const CLIENT_KEEP_ALIVE_MS = 15_000

@@ -8,26 +8,26 @@ import type { Metrics } from '../../metrics/metrics.ts'
 import { assert } from '../../std/assert.ts'
 import type { AdminLogin } from '../admin/admin-login.ts'
 import type { DescribedOperation, BoundOperation, Operation } from '../admin/api/operation.ts'
-import type { ListenerNotices } from '../balancing/listener-notices.ts'
+import type { ListenerAdvertiser } from '../balancing/listener-advertiser.ts'
 import type { Calls, CallHandler } from '../rpc/call.ts'
 import type { NodeOrder } from '../rpc/node-order.ts'
 import type { CertificateList } from '../certificates/certificate-list.ts'
 import type { CertificateProvider, Challenges, PortTls } from '../certificates/port-tls.ts'
 import type { EventBus } from '../events/event-bus.ts'
 import type { NodeLimits } from '../limits/node-limits.ts'
-import type { AccessMethod, OwnHost } from '../access/access-method.ts'
+import type { AccessMethod, InternalHostHandler } from '../access/access-method.ts'
 import type { OpenConnections } from '../access/open-connections.ts'
 import type { AccessRules } from '../access/rules/access-rules.ts'
 import type { HostDirectory } from '../hosts/host-directory.ts'
 import type { PublicOrigins } from '../hosts/public-origins.ts'
-import type { EndpointPolicies, FilterSource } from '../access/endpoint-policy.ts'
+import type { EndpointPolicies, FilterProvider } from '../access/endpoint-policy.ts'
 import type { ProblemList } from '../problems/problem-list.ts'
 import type { ProxyPort } from '../proxy/proxy-port.ts'
 import type { RequestTelemetry, RequestWatcher } from '../proxy/request-telemetry.ts'
 import type { RecordHandler, RecordKind } from '../records/record-kind.ts'
 import type { RecordStore } from '../records/record-store.ts'
 import type { RelaySessions } from '../relay/relay-sessions.ts'
-import type { RetryAllowance } from '../routing/retry-budget.ts'
+import type { RetryBudget } from '../routing/retry-budget.ts'
 import type { Router } from '../routing/router.ts'
 import type { ServerConfig } from '../settings.ts'
 import type { TenantQuotas } from '../tenants/quotas.ts'
@@ -61,17 +61,17 @@ export interface NodeServices {
   readonly hosts: HostDirectory
   readonly accessRules: AccessRules
   readonly publicOrigins: PublicOrigins
-  readonly ownHosts: OwnHost[]
+  readonly internalHosts: InternalHostHandler[]
   readonly registry: EndpointRegistry
   readonly router: Router
   readonly relays: RelaySessions
-  readonly notices: ListenerNotices
-  readonly retryAllowance: RetryAllowance
+  readonly listenerAdvertiser: ListenerAdvertiser
+  readonly retryBudget: RetryBudget
   readonly telemetry: RequestTelemetry
   readonly proxy: ProxyPort
   readonly upstream: UpstreamPort
   /** Re-runs this process's listener filters and closes the tunnels that they now reject. */
-  readonly endRefusedTunnels: () => void
+  readonly closeRejectedTunnels: () => void
 }
 
 /** Describes who can access one of the node's ports. */
@@ -85,8 +85,8 @@ export interface PortAccess {
 /** Looks up endpoint labels, such as `region=eu`. */
 export interface EndpointLabels {
   /** Finds the endpoints with a label that contains `part`, which must be lowercase. */
-  withLabel(part: string): Promise<ReadonlySet<RouteKey>>
-  of(routeKeys: readonly RouteKey[]): Promise<ReadonlyMap<RouteKey, ReadonlySet<string>>>
+  findByLabel(part: string): Promise<ReadonlySet<RouteKey>>
+  getLabels(routeKeys: readonly RouteKey[]): Promise<ReadonlyMap<RouteKey, ReadonlySet<string>>>
 }
 
 /** The services that exist once per node, in its primary process. */
@@ -109,7 +109,7 @@ export interface PrimaryServices {
   readonly tunnels: NodeTunnels
   /** The effective configuration, and the source of each setting. */
   readonly configuration: {
-    readonly inForce: ServerConfig
+    readonly effective: ServerConfig
     readonly loadedAtMs: number
     rows(): Iterable<SettingRow>
   }
@@ -121,7 +121,7 @@ export interface PrimaryServices {
 }
 
 /** Hooks that at most one feature may provide. See `getExclusiveHook`. */
-interface SoleHooks {
+interface ExclusiveHooks {
   /** Authenticates browsers on the admin port. Primary process only. */
   readonly adminLogin?: AdminLogin | undefined
   /** Provides the responses to ACME challenges. */
@@ -138,17 +138,17 @@ interface SoleHooks {
  * Returns the named hook from the one feature that provides it. A second provider fails startup,
  * since one of the two would be silently ignored.
  */
-export function soleHook<Name extends keyof SoleHooks>(
-  features: readonly SoleHooks[],
+export function getExclusiveHook<Name extends keyof ExclusiveHooks>(
+  features: readonly ExclusiveHooks[],
   name: Name,
-): SoleHooks[Name] | undefined {
+): ExclusiveHooks[Name] | undefined {
   const providers = features.filter((feature) => feature[name] !== undefined)
   assert(providers.length <= 1, `at most one feature provides ${name}`)
   return providers[0]?.[name]
 }
 
 /** Everything that a feature adds to a process, including its lifecycle hooks. */
-export interface FeatureParts extends SoleHooks {
+export interface FeatureParts extends ExclusiveHooks {
   /** Handlers for RPCs from other nodes. */
   readonly handlers?: readonly CallHandler[]
   /** Kinds of replicated records that the feature reads on demand. */
@@ -156,14 +156,14 @@ export interface FeatureParts extends SoleHooks {
   /** Change handlers for the kinds of replicated records that the feature watches. */
   readonly recordHandlers?: readonly RecordHandler[]
   /** Returns the filter to apply to an endpoint's requests and listeners. */
-  readonly filterFor?: FilterSource
+  readonly filterFor?: FilterProvider
   /** An authentication method that access rules can refer to. */
   readonly accessMethod?: AccessMethod | undefined
   /**
    * A host that the node serves itself. It is checked for every request on the proxy port, so a
    * disabled feature should leave it undefined.
    */
-  readonly ownHost?: OwnHost | undefined
+  readonly ownHost?: InternalHostHandler | undefined
   /** Is notified of each completed request. */
   readonly watcher?: RequestWatcher
   /** Provides certificates for ports with `tls.acme`, in addition to those loaded from files. */
@@ -213,16 +213,16 @@ export interface Feature {
  * Defines a feature. Its admin API operations receive the result of `build` as their first
  * argument.
  */
-interface Definition<Source, Primary> {
-  readonly operations?: readonly Operation<Source>[]
-  readonly build: (node: NodeServices, primary: Primary) => NoInfer<Source> & FeatureParts
+interface FeatureDefinition<Context, Primary> {
+  readonly operations?: readonly Operation<Context>[]
+  readonly build: (node: NodeServices, primary: Primary) => NoInfer<Context> & FeatureParts
 }
 
 /** Defines a feature that runs in every process of a node. */
-export function defineFeature<Source>({
+export function defineFeature<Context>({
   operations = [],
   build,
-}: Definition<Source, PrimaryServices | undefined>): Feature {
+}: FeatureDefinition<Context, PrimaryServices | undefined>): Feature {
   return {
     operations,
     build: (node, primary) => {
@@ -233,9 +233,9 @@ export function defineFeature<Source>({
 }
 
 /** Defines a feature that runs only in the primary process. */
-export function definePrimaryFeature<Source>(
-  definition: Definition<Source, PrimaryServices>,
+export function definePrimaryFeature<Context>(
+  definition: FeatureDefinition<Context, PrimaryServices>,
 ): Feature {
-  const { operations, build } = defineFeature(definition as Definition<Source, unknown>)
+  const { operations, build } = defineFeature(definition as FeatureDefinition<Context, unknown>)
   return { operations, build: (node, primary) => primary && build(node, primary) }
 }

@@ -15,7 +15,7 @@ test('SavedState: logs failures and retries a failed save', async () => {
   await mkdir(join(stateDir, 'a.json.new'))
   const [state, next] = [new SavedState(options), new SavedState(options)]
   expect(await state.load()).toEqual({})
-  state.changed()
+  state.markChanged()
   await logger.logged('state not saved; retrying')
   await rm(join(stateDir, 'a.json.new'), { recursive: true })
   await state.close()

@@ -5,7 +5,7 @@ import { SYSTEM_TIMERS, type Timers } from '../../net/loop/timers.ts'
 import { StateFile } from '../records/state-file.ts'
 
 /** How often changes are saved. A killed node loses the changes from the last interval. */
-const SAVE_MS = 1_000
+const SAVE_INTERVAL_MS = 1_000
 
 export type SavedFile = Pick<StateFile, 'read' | 'write'>
 
@@ -17,7 +17,7 @@ export interface SavedStateOptions {
   readonly logger: Logger
   readonly timers?: Timers
   /** Overrides file system access. */
-  readonly fileAt?: (path: string) => SavedFile
+  readonly openFile?: (path: string) => SavedFile
 }
 
 /**
@@ -34,10 +34,10 @@ export class SavedState {
   private isFailing = false
 
   constructor(options: SavedStateOptions) {
-    const { fileAt = (path: string) => new StateFile(path) } = options
+    const { openFile = (path: string) => new StateFile(path) } = options
     this.options = options
     this.path = join(options.stateDir, options.name)
-    this.file = options.stateDir === '' ? undefined : fileAt(this.path)
+    this.file = options.stateDir === '' ? undefined : openFile(this.path)
   }
 
   /** Reads the file and starts periodic saving. Rejects only if a newer release wrote the file. */
@@ -48,11 +48,11 @@ export class SavedState {
       this.options.logger.error('state not read', { path: this.path, reason: describeError(error) })
     })
     const { timers = SYSTEM_TIMERS } = this.options
-    this.cancelTimer = timers.every(SAVE_MS, () => void this.save())
+    this.cancelTimer = timers.every(SAVE_INTERVAL_MS, () => void this.save())
     return content ?? {}
   }
 
-  changed(): void {
+  markChanged(): void {
     this.hasChanged = true
   }
 
@@ -78,8 +78,8 @@ export class SavedState {
       await this.file?.write(content)
       this.isFailing = false
     } catch (error) {
-      const about = { path: this.path, reason: describeError(error) }
-      if (!this.isFailing) logger.error('state not saved; retrying', about)
+      const logFields = { path: this.path, reason: describeError(error) }
+      if (!this.isFailing) logger.error('state not saved; retrying', logFields)
       this.isFailing = true
       this.hasChanged = true
     }

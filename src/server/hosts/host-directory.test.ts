@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
-import { routeKeyOf } from '../tenants/route-key.ts'
+import { toRouteKey } from '../tenants/route-key.ts'
 import { HostDirectory } from './host-directory.ts'
 
 const claims = new Map([
-  ['claimed.example.com', routeKeyOf('acme', 'wiki')],
-  ['app.customer.com', routeKeyOf('', 'other')],
+  ['claimed.example.com', toRouteKey('acme', 'wiki')],
+  ['app.customer.com', toRouteKey('', 'other')],
 ])
 const directory = new HostDirectory(
   [

@@ -1,7 +1,7 @@
 import type { RouteKey } from '../../cluster/route-key.ts'
-import { findByHost, hostNameOf } from '../../std/host-name.ts'
+import { findByHost, normalizeHost } from '../../std/host-name.ts'
 import { splitRouteKey } from '../tenants/route-key.ts'
-import { type HostRule, LABEL, prefixOf } from './host-settings.ts'
+import { type HostRule, LABEL_PLACEHOLDER, getPathPrefix } from './host-settings.ts'
 
 /** The endpoint that a host name maps to. */
 export interface HostTarget {
@@ -38,55 +38,62 @@ export class HostDirectory {
   hasPaths = false
   /** The rules for each host, longest path first. */
   private readonly rules = new Map<string, HostRule[]>()
-  private readonly claimantOf: (name: string) => RouteKey | undefined
+  private readonly findClaimant: (name: string) => RouteKey | undefined
 
   /** `findClaimant` returns the endpoint whose listeners claim a host name (see ClusterTable). */
-  constructor(rules: readonly HostRule[], claimantOf: (name: string) => RouteKey | undefined) {
-    this.claimantOf = claimantOf
+  constructor(rules: readonly HostRule[], findClaimant: (name: string) => RouteKey | undefined) {
+    this.findClaimant = findClaimant
     this.configure(rules)
   }
 
   /** Replaces the rules. If two have the same host and path, the first wins. */
   configure(rules: readonly HostRule[]): void {
     this.rules.clear()
-    this.hasPaths = rules.some((rule) => prefixOf(rule) !== '')
-    for (const rule of rules.toSorted((a, b) => prefixOf(b).length - prefixOf(a).length)) {
-      const others = this.rules.get(rule.host) ?? []
-      if (others.some((other) => prefixOf(other) === prefixOf(rule))) continue
-      this.rules.set(rule.host, [...others, rule])
+    this.hasPaths = rules.some((rule) => getPathPrefix(rule) !== '')
+    for (const rule of rules.toSorted(
+      (a, b) => getPathPrefix(b).length - getPathPrefix(a).length,
+    )) {
+      const hostRules = this.rules.get(rule.host) ?? []
+      if (hostRules.some((other) => getPathPrefix(other) === getPathPrefix(rule))) continue
+      this.rules.set(rule.host, [...hostRules, rule])
     }
   }
 
   /** Like `find`, but ignores hosts that listeners claim. */
   findConfigured(host: string): HostTarget | undefined {
-    const rules = findByHost(this.rules, hostNameOf(host))
-    return rules && targetOfAll(rules, host)
+    const rules = findByHost(this.rules, normalizeHost(host))
+    return rules && buildHostTarget(rules, host)
   }
 
   /** Looks up a Host header value. */
   find(host: string): HostTarget | undefined {
-    const name = hostNameOf(host)
+    const name = normalizeHost(host)
     const rules = findByHost(this.rules, name)
-    if (rules !== undefined) return targetOfAll(rules, host)
-    const routeKey = this.claimantOf(name)
+    if (rules !== undefined) return buildHostTarget(rules, host)
+    const routeKey = this.findClaimant(name)
     return routeKey === undefined ? undefined : { ...splitRouteKey(routeKey), hasLabel: false }
   }
 }
 
-function targetOfAll(rules: readonly HostRule[], host: string): HostTarget {
+function buildHostTarget(rules: readonly HostRule[], host: string): HostTarget {
   const last = rules.at(-1) as HostRule
-  if (rules.length === 1 && prefixOf(last) === '') return targetOf(last, host)
+  if (rules.length === 1 && getPathPrefix(last) === '') return toTarget(last, host)
   const paths = rules.map((rule): PathTarget => {
-    const { endpointId, hasLabel, tenantId } = targetOf(rule, host)
+    const { endpointId, hasLabel, tenantId } = toTarget(rule, host)
     const { stripPath: isStripped, shareOrigin: sharesOrigin } = rule
-    return { endpointId, hasLabel, tenantId, prefix: prefixOf(rule), isStripped, sharesOrigin }
+    return { endpointId, hasLabel, tenantId, prefix: getPathPrefix(rule), isStripped, sharesOrigin }
   })
-  return { ...targetOf(last, host), paths }
+  return { ...toTarget(last, host), paths }
 }
 
-function targetOf({ endpoint, tenant: tenantId }: HostRule, host: string): HostTarget {
-  if (!endpoint.includes(LABEL)) return { endpointId: endpoint, hasLabel: false, tenantId }
+function toTarget({ endpoint, tenant: tenantId }: HostRule, host: string): HostTarget {
+  if (!endpoint.includes(LABEL_PLACEHOLDER))
+    return { endpointId: endpoint, hasLabel: false, tenantId }
   // Keep the label's original case, because an endpoint with exactly that id takes precedence.
   const label = host.slice(0, host.indexOf('.'))
-  return { endpointId: endpoint.replaceAll(LABEL, () => label), hasLabel: true, tenantId }
+  return {
+    endpointId: endpoint.replaceAll(LABEL_PLACEHOLDER, () => label),
+    hasLabel: true,
+    tenantId,
+  }
 }

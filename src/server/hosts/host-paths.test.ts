@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { loadValue } from '../../config/read/load-config.ts'
 import { serverConfig } from '../settings.ts'
 import { HostDirectory } from './host-directory.ts'
-import { choosePath, RESOURCE_METADATA, withPrefixedLocation } from './host-paths.ts'
+import { matchHostPath, RESOURCE_METADATA, withPrefixedLocation } from './host-paths.ts'
 
 const load = (hosts: object[], access: object[] = []) =>
   loadValue(serverConfig, { proxy: { hosts, access }, upstream: {} }).proxy.hosts
@@ -34,7 +34,7 @@ test.each([
   ['only.test', '/api//x', 'api /api//x'],
   ['only.test', '/', 404],
 ])('matchHostPath: routes %s%s to %s', (host, target, expected) => {
-  const chosen = choosePath(directory.find(host)?.paths ?? [], target)
+  const chosen = matchHostPath(directory.find(host)?.paths ?? [], target)
   expect(
     'mount' in chosen ? `${chosen.endpoint.endpointId} ${chosen.mount.target}` : chosen.status,
   ).toBe(expected)

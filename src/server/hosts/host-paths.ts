@@ -1,5 +1,5 @@
-import { type Fields, isField } from '../../http/fields.ts'
-import { isBelow, readPath, segmentsOf } from '../../http/request-path.ts'
+import { type RawHeaders, isHeader } from '../../http/headers.ts'
+import { matchPathPrefix, parseRequestPath, splitPath } from '../../http/request-path.ts'
 import { isPageNavigation } from '../../net/http/browser-page.ts'
 import {
   badRequest,
@@ -21,7 +21,7 @@ export interface Mount {
   readonly target: string
 }
 
-export interface ChosenPath {
+export interface PathMatch {
   readonly endpoint: PathTarget
   readonly mount: Mount
 }
@@ -30,20 +30,24 @@ export interface ChosenPath {
 export const RESOURCE_METADATA = '/.well-known/oauth-protected-resource'
 
 const NO_PATH = requestError(404, 'no endpoint has this path of the host')
-const ODD_PATH = badRequest('the path can be read in several ways')
+const AMBIGUOUS_PATH = badRequest('the path can be read in several ways')
 
 /**
  * Selects the endpoint for a request target. `paths` is sorted longest first. A request for
  * protected resource metadata goes to the resource's endpoint, unless a rule matches the metadata
  * path itself.
  */
-export function choosePath(paths: readonly PathTarget[], target: string): ChosenPath | LocalReply {
-  const chosen = longestMatch(paths, target)
-  const isOpen = chosen === NO_PATH || ('mount' in chosen && chosen.mount.prefix === '')
-  if (!isOpen || !target.startsWith(`${RESOURCE_METADATA}/`)) return chosen
-  const described = longestMatch(paths, target.slice(RESOURCE_METADATA.length))
-  if (!('mount' in described)) return described
-  const { endpoint, mount } = described
+export function matchHostPath(
+  paths: readonly PathTarget[],
+  target: string,
+): PathMatch | LocalReply {
+  const pathMatch = findLongestMatch(paths, target)
+  const isUnmatched =
+    pathMatch === NO_PATH || ('mount' in pathMatch && pathMatch.mount.prefix === '')
+  if (!isUnmatched || !target.startsWith(`${RESOURCE_METADATA}/`)) return pathMatch
+  const resourceMatch = findLongestMatch(paths, target.slice(RESOURCE_METADATA.length))
+  if (!('mount' in resourceMatch)) return resourceMatch
+  const { endpoint, mount } = resourceMatch
   const rest = mount.isStripped ? mount.target.replace(/^\/(?=\?|$)/, '') : mount.target
   return { endpoint, mount: { ...mount, target: RESOURCE_METADATA + rest } }
 }
@@ -52,16 +56,16 @@ export function choosePath(paths: readonly PathTarget[], target: string): Chosen
  * Finds the longest matching prefix. An ambiguous path is rejected, because two endpoints may share
  * one service.
  */
-function longestMatch(paths: readonly PathTarget[], target: string): ChosenPath | LocalReply {
-  const read = readPath(target)
+function findLongestMatch(paths: readonly PathTarget[], target: string): PathMatch | LocalReply {
+  const parsedPath = parseRequestPath(target)
   for (const endpoint of paths) {
     const { prefix, isStripped } = endpoint
-    const match = isBelow(read, segmentsOf(prefix))
+    const match = matchPathPrefix(parsedPath, splitPath(prefix))
     if (match === 'no') continue
-    if (match === 'maybe' || !target.startsWith(prefix)) return ODD_PATH
-    const rest = isStripped ? below(prefix, target) : target
+    if (match === 'maybe' || !target.startsWith(prefix)) return AMBIGUOUS_PATH
+    const rest = isStripped ? stripPrefix(prefix, target) : target
     // Many services parse `//a/b` as a URL with the host `a`.
-    if (isStripped && /^\/[/\\]/.test(rest)) return ODD_PATH
+    if (isStripped && /^\/[/\\]/.test(rest)) return AMBIGUOUS_PATH
     return { endpoint, mount: { prefix, isStripped, target: rest } }
   }
   return NO_PATH
@@ -71,7 +75,7 @@ function longestMatch(paths: readonly PathTarget[], target: string): ChosenPath 
  * Strips the prefix from a target: `/api/x` → `/x`, `/api?x` → `/?x`. Other targets are returned
  * unchanged.
  */
-export function below(prefix: string, target: string): string {
+export function stripPrefix(prefix: string, target: string): string {
   if (prefix === '' || !hasPrefix(target, prefix)) return target
   const rest = target.slice(prefix.length)
   return rest.startsWith('/') ? rest : `/${rest}`
@@ -85,19 +89,19 @@ function hasPrefix(target: string, prefix: string): boolean {
  * Redirects a browser from `/api` to `/api/`, so that the page's relative links stay under the
  * prefix. The service cannot do this itself, since it receives `/` for both.
  */
-export function slashRedirect(
+export function trailingSlashRedirect(
   { prefix, isStripped }: Mount,
-  { method, target, fields }: { method: string; target: string; fields: Readonly<Fields> },
+  { method, target, headers }: { method: string; target: string; headers: Readonly<RawHeaders> },
 ): LocalReply | undefined {
   if (!isStripped || target.split('?', 1)[0] !== prefix) return undefined
-  if (!isPageNavigation(method, fields)) return undefined
+  if (!isPageNavigation(method, headers)) return undefined
   // Use a relative URL, because a proxy in front of Piko may add its own prefix.
   const location = `.${prefix.slice(prefix.lastIndexOf('/'))}/${target.slice(prefix.length)}`
   return { ...localReply(302, { Location: location }), error: 'slash added' }
 }
 
 /** The parts of the client's URL that are forwarded to a service whose prefix is stripped. */
-export interface ToldPlace {
+export interface ForwardedUrl {
   /** The Host and X-Forwarded-Host values. */
   readonly hosts: readonly string[]
   /** The X-Forwarded-Prefix value: a trusted proxy's prefix followed by Piko's. */
@@ -105,29 +109,41 @@ export interface ToldPlace {
 }
 
 /** Adds the prefix to a Location header that points to this host, unless it is already there. */
-export function withPrefixedLocation(fields: Fields, mount: Mount, told: ToldPlace): Fields {
-  return fields.map((text, i) =>
-    i % 2 === 1 && isField(fields[i - 1] as string, 'location') ? located(text, mount, told) : text,
+export function withPrefixedLocation(
+  headers: RawHeaders,
+  mount: Mount,
+  forwarded: ForwardedUrl,
+): RawHeaders {
+  return headers.map((text, i) =>
+    i % 2 === 1 && isHeader(headers[i - 1] as string, 'location')
+      ? addPrefixToLocation(text, mount, forwarded)
+      : text,
   )
 }
 
 /** Splits a URI reference (RFC 3986 §4.2). Browsers treat a backslash as a slash. */
 const REFERENCE = /^((?:[a-z][a-z\d+.-]*:)?(?:[/\\]{2}([^/\\?#]*))?)(.*)$/is
 
-function located(location: string, { prefix, target }: Mount, told: ToldPlace): string {
+function addPrefixToLocation(
+  location: string,
+  { prefix, target }: Mount,
+  forwarded: ForwardedUrl,
+): string {
   const [, start = '', authority, rest = ''] = REFERENCE.exec(location) ?? []
-  const isOwn = told.hosts.some((host) => bare(host) === bare(authority ?? ''))
-  if (start !== '' && !(isOwn && /^(?:https?:)?\/\//i.test(start))) return location
-  if (hasPrefix(rest, prefix) || hasPrefix(rest, told.prefix)) return location
+  const isSameHost = forwarded.hosts.some(
+    (host) => normalizeHost(host) === normalizeHost(authority ?? ''),
+  )
+  if (start !== '' && !(isSameHost && /^(?:https?:)?\/\//i.test(start))) return location
+  if (hasPrefix(rest, prefix) || hasPrefix(rest, forwarded.prefix)) return location
   // Percent-encode non-ASCII bytes, which `URL` would otherwise treat as characters and encode as
   // UTF-8.
-  const written = rest.replaceAll(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16)}`)
+  const encoded = rest.replaceAll(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16)}`)
   const base = 'http://service'
-  const url = start === '' ? URL.parse(written, base + target) : URL.parse(base + written)
+  const url = start === '' ? URL.parse(encoded, base + target) : URL.parse(base + encoded)
   if (url?.origin !== base) return location
   return start + prefix + url.href.slice(base.length)
 }
 
-function bare(host: string): string {
+function normalizeHost(host: string): string {
   return host.toLowerCase().replace(/:(?:80|443)$/, '')
 }

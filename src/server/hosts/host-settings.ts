@@ -6,7 +6,7 @@ import { text } from '../../config/schema/text-fields.ts'
 import { endpointIdError } from '../../net/endpoint-id.ts'
 
 /** The placeholder in `endpoint` for the label that the host's wildcard matched. */
-export const LABEL = '{1}'
+export const LABEL_PLACEHOLDER = '{1}'
 
 /**
  * Allows only segments that need no URL escaping and that every service interprets the same way.
@@ -20,20 +20,20 @@ const ruleSection = section(
       required: true,
       help:
         'Host name to match, on any port, such as app.example.com. *.example.com matches ' +
-          'names one level below example.com. An exact name takes precedence over a wildcard.',
+        'names one level below example.com. An exact name takes precedence over a wildcard.',
     }),
     path: text({
       ifEmpty: 'refused',
-      check: pathMistake,
+      check: validatePath,
       help:
         'Path prefix to match, such as /api. The longest matching prefix wins. A rule ' +
-          'without a path matches all remaining paths of the host.',
+        'without a path matches all remaining paths of the host.',
     }),
     endpoint: text({
       required: true,
       help:
         "Endpoint that receives the requests. {1} is replaced with the label that the host's " +
-          'wildcard matched.',
+        'wildcard matched.',
     }),
     tenant: text({
       ifEmpty: 'deliberate',
@@ -42,21 +42,24 @@ const ruleSection = section(
     stripPath: flag({
       help:
         'Whether to strip the path prefix before forwarding. The prefix is then sent in ' +
-          'X-Forwarded-Prefix and added back to redirects.',
+        'X-Forwarded-Prefix and added back to redirects.',
     }),
     shareOrigin: flag({
       help:
         'Whether this endpoint may be public while other endpoints on the host use login or ' +
-          'share link sessions. Its pages can then use those sessions.',
+        'share link sessions. Its pages can then use those sessions.',
     }),
   },
   {
     *check({ host, path, endpoint, tenant, stripPath }) {
-      if (stripPath && prefixOf({ path }) === '') {
+      if (stripPath && getPathPrefix({ path }) === '') {
         yield { at: 'stripPath', text: 'strip_path needs a path' }
       }
-      if (!host.startsWith('*') && endpoint.includes(LABEL)) {
-        yield { at: 'endpoint', text: `endpoint has ${LABEL}, but host has no asterisk` }
+      if (!host.startsWith('*') && endpoint.includes(LABEL_PLACEHOLDER)) {
+        yield {
+          at: 'endpoint',
+          text: `endpoint has ${LABEL_PLACEHOLDER}, but host has no asterisk`,
+        }
       }
       const error = endpointIdError(endpoint, tenant)
       if (error !== undefined) yield { at: 'endpoint', text: error }
@@ -74,15 +77,15 @@ export const hostRules = items(ruleSection, {
   called: { noun: 'host', by: 'host' },
   help:
     'Maps custom domains to endpoints. For a host without a rule, the first label is the ' +
-      'endpoint id.',
+    'endpoint id.',
 })
 
 /** Returns a rule's path without the trailing slash. */
-export function prefixOf({ path }: { readonly path: string }): string {
+export function getPathPrefix({ path }: { readonly path: string }): string {
   return path.endsWith('/') ? path.slice(0, -1) : path
 }
 
-function pathMistake(path: string): string | undefined {
+function validatePath(path: string): string | undefined {
   if (path.length > PATH_MAX) return `path has more than ${PATH_MAX} characters`
   if (/\/_piko(?:\/|$)/i.test(path)) return 'path must not contain the segment _piko'
   if (PATH.test(path)) return undefined
@@ -90,41 +93,43 @@ function pathMistake(path: string): string | undefined {
 }
 
 /** Reports path rules that conflict with another rule for the same host. */
-export function* clashingRules(rules: readonly HostRule[]): Generator<Diagnostic> {
-  for (const rule of rules.filter((each) => prefixOf(each) !== '')) {
+export function* findConflictingHostRules(rules: readonly HostRule[]): Generator<Diagnostic> {
+  for (const rule of rules.filter((candidate) => getPathPrefix(candidate) !== '')) {
     const { host, path, tenant } = rule
-    const others = rules.filter((other) => other.host === host)
-    if (others.some((other) => other.tenant !== tenant)) {
+    const sameHostRules = rules.filter((other) => other.host === host)
+    if (sameHostRules.some((other) => other.tenant !== tenant)) {
       yield { at: 'hosts', text: `hosts: the endpoints of ${host} must have the same tenant` }
       return
     }
-    const own = prefixOf(rule)
-    const isTwin = (other: string): boolean =>
-      `${own}/`.toLowerCase().startsWith(`${other}/`.toLowerCase()) && !own.startsWith(other)
-    const twin = others.map((other) => prefixOf(other)).find((other) => isTwin(other))
-    if (twin === undefined) continue
-    yield { at: 'hosts', text: `hosts: ${path} and ${twin} of ${host} differ in case` }
+    const prefix = getPathPrefix(rule)
+    const differsOnlyInCase = (other: string): boolean =>
+      `${prefix}/`.toLowerCase().startsWith(`${other}/`.toLowerCase()) && !prefix.startsWith(other)
+    const conflicting = sameHostRules
+      .map((other) => getPathPrefix(other))
+      .find((other) => differsOnlyInCase(other))
+    if (conflicting === undefined) continue
+    yield { at: 'hosts', text: `hosts: ${path} and ${conflicting} of ${host} differ in case` }
   }
 }
 
 /** Reports duplicate rules, which can never match. */
-export function* unreachableRules(rules: readonly HostRule[]): Generator<Diagnostic> {
-  const first = new Map<string, HostRule>()
+export function* findDuplicateHostRules(rules: readonly HostRule[]): Generator<Diagnostic> {
+  const firstRules = new Map<string, HostRule>()
   for (const rule of rules) {
-    const place = rule.host + prefixOf(rule)
-    const winner = first.get(place)
-    if (winner === undefined) first.set(place, rule)
+    const hostAndPath = rule.host + getPathPrefix(rule)
+    const winner = firstRules.get(hostAndPath)
+    if (winner === undefined) firstRules.set(hostAndPath, rule)
     else {
-      const advice =
-        `the second rule for ${place} never applies: the first rule sends its requests to ` +
-          `the endpoint ${winner.endpoint}`
-      yield { at: 'hosts', text: advice }
+      const warning =
+        `the second rule for ${hostAndPath} never applies: the first rule sends its requests to ` +
+        `the endpoint ${winner.endpoint}`
+      yield { at: 'hosts', text: warning }
     }
   }
 }
 
 /** Reports rules whose tenant does not exist. */
-export function* foreignTenants(
+export function* findUnknownTenants(
   rules: readonly HostRule[],
   tenants: readonly { readonly id: string }[],
 ): Generator<Diagnostic> {

@@ -1,15 +1,15 @@
 import { expect, test } from 'vitest'
-import { routeKeyOf } from '../tenants/route-key.ts'
+import { toRouteKey } from '../tenants/route-key.ts'
 import { HostDirectory } from './host-directory.ts'
 import { PublicOrigins } from './public-origins.ts'
 
 const origins = new PublicOrigins({
   publicUrl: 'https://*.piko.test:8443',
   hosts: new HostDirectory([{ host: 'shop.test', endpoint: 'Shop', tenant: '', path: '' }], () =>
-    routeKeyOf('', 'wiki'),
+    toRouteKey('', 'wiki'),
   ),
-  tenants: { routeKeyOf },
-  tenantOf: (host) => (/^[^.]+\.acme\.test$/.test(host) ? 'acme' : ''),
+  tenants: { toRouteKey },
+  findTenantByHost: (host) => (/^[^.]+\.acme\.test$/.test(host) ? 'acme' : ''),
 })
 
 test.each([
@@ -24,6 +24,9 @@ test.each([
   ['wiki.piko.test', 'acme', 'wiki', undefined],
   ['wiki.acme.test', '', 'wiki', undefined],
   ['*.piko.test', '', '*', undefined],
-])('PublicOrigins: host %s, tenant "%s" and endpoint %s give the origin %s', (host, tenantId, endpointId, origin) => {
-  expect(origins.of(host, routeKeyOf(tenantId, endpointId))).toBe(origin)
-})
+])(
+  'PublicOrigins: host %s, tenant "%s" and endpoint %s give the origin %s',
+  (host, tenantId, endpointId, origin) => {
+    expect(origins.getOrigin(host, toRouteKey(tenantId, endpointId))).toBe(origin)
+  },
+)

@@ -1,5 +1,5 @@
 import { isHostLabel } from '../../std/host-label.ts'
-import { hostNameOf, isHostOrWildcard } from '../../std/host-name.ts'
+import { normalizeHost, isHostOrWildcard } from '../../std/host-name.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { TenantDirectory } from '../tenants/tenant-directory.ts'
 import type { HostDirectory } from './host-directory.ts'
@@ -9,9 +9,9 @@ export interface PublicOriginsOptions {
   /** `proxy.public_url`, or empty if it is unset. */
   readonly publicUrl: string
   readonly hosts: Pick<HostDirectory, 'findConfigured'>
-  readonly tenants: Pick<TenantDirectory, 'routeKeyOf'>
+  readonly tenants: Pick<TenantDirectory, 'toRouteKey'>
   /** Returns the tenant that owns a host's domain, or an empty string. */
-  readonly tenantOf: (host: string) => string
+  readonly findTenantByHost: (host: string) => string
 }
 
 /**
@@ -36,35 +36,38 @@ export class PublicOrigins {
    * assigned to this endpoint. A path-routed host counts only if the request's path selected the
    * endpoint.
    */
-  of(host: string, routeKey: RouteKey, mount?: Mount): string | undefined {
-    const name = hostNameOf(host)
+  getOrigin(host: string, routeKey: RouteKey, mount?: Mount): string | undefined {
+    const name = normalizeHost(host)
     if (name.includes('*') || !isHostOrWildcard(name)) return undefined
-    if (this.routeKeyOf(name, mount)?.toLowerCase() !== routeKey.toLowerCase()) return undefined
+    if (this.resolveRouteKey(name, mount)?.toLowerCase() !== routeKey.toLowerCase())
+      return undefined
     const { protocol, port } = this.url
     return `${protocol}//${name}${port === '' ? '' : `:${port}`}`
   }
 
   /** Returns the origin that `proxy.public_url` assigns to the endpoint, if any. */
-  usualOf(routeKey: RouteKey): string | undefined {
-    return this.of(
+  getDefaultOrigin(routeKey: RouteKey): string | undefined {
+    return this.getOrigin(
       this.url.hostname.replace('*', () => routeKey),
       routeKey,
     )
   }
 
-  private routeKeyOf(name: string, mount: Mount | undefined): RouteKey | undefined {
-    const { hosts, tenants, tenantOf } = this.options
+  private resolveRouteKey(name: string, mount: Mount | undefined): RouteKey | undefined {
+    const { hosts, tenants, findTenantByHost } = this.options
     const dot = name.indexOf('.')
     const [label, domain] = [name.slice(0, Math.max(0, dot)), name.slice(dot + 1)]
-    const ofHost = hosts.findConfigured(name)
-    if (ofHost !== undefined) {
-      const { paths } = ofHost
-      const target = paths ? paths.find(({ prefix }) => prefix === mount?.prefix) : ofHost
-      return target && tenants.routeKeyOf(target.tenantId || tenantOf(name), target.endpointId)
+    const configured = hosts.findConfigured(name)
+    if (configured !== undefined) {
+      const { paths } = configured
+      const target = paths ? paths.find(({ prefix }) => prefix === mount?.prefix) : configured
+      return (
+        target && tenants.toRouteKey(target.tenantId || findTenantByHost(name), target.endpointId)
+      )
     }
     if (!isHostLabel(label)) return undefined
-    const tenantId = tenantOf(name)
+    const tenantId = findTenantByHost(name)
     const isPublic = this.url.hostname === `*.${domain}` || this.url.hostname === name
-    return isPublic || tenantId !== '' ? tenants.routeKeyOf(tenantId, label) : undefined
+    return isPublic || tenantId !== '' ? tenants.toRouteKey(tenantId, label) : undefined
   }
 }

@@ -49,7 +49,7 @@ export type Limit = (typeof LIMITS)[number]
 /** Called when a limit is exceeded, with the total count since startup and the latest client IP. */
 export type LimitReport = (
   limit: Limit,
-  about: { readonly total: number; readonly client_ip?: string },
+  details: { readonly total: number; readonly client_ip?: string },
 ) => void
 
 /** The minimum interval between log lines for one limit, so that an attack cannot fill the disk. */
@@ -60,7 +60,7 @@ export class ExceededLimits {
   private readonly counters: Family<Counter>
   private readonly logger: Logger
   private readonly report: LimitReport
-  private readonly loggedMs = new Map<Limit, number>()
+  private readonly lastLoggedMs = new Map<Limit, number>()
 
   /** `report` is called once for each log line. */
   constructor(metrics: Metrics, logger: Logger, report: LimitReport = () => {}) {
@@ -87,12 +87,12 @@ export class ExceededLimits {
   /**
    * Records that a limit was exceeded. `peer` is the address to log, which may be spoofed for UDP.
    */
-  note(limit: Limit, peer = ''): void {
+  record(limit: Limit, peer = ''): void {
     const counter = this.counters.with(limit)
     counter.inc()
     const nowMs = performance.now()
-    if (nowMs - (this.loggedMs.get(limit) ?? -Infinity) < LOG_INTERVAL_MS) return
-    this.loggedMs.set(limit, nowMs)
+    if (nowMs - (this.lastLoggedMs.get(limit) ?? -Infinity) < LOG_INTERVAL_MS) return
+    this.lastLoggedMs.set(limit, nowMs)
     this.logger.warn('limit exceeded', {
       limit,
       total: counter.value,

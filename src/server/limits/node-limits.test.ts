@@ -11,7 +11,7 @@ const load = (...argv: string[]) => loadConfig(serverConfig, { argv })
 test('NodeLimits: applies reloaded limits without a restart and exempts new load balancers', () => {
   const limits = new NodeLimits(load(), {
     metrics: new Metrics(),
-    youngGc: YoungGenerationGc.collected(),
+    youngGc: YoungGenerationGc.enable(),
     logger: new RecordingLogger(),
     report: () => {},
   })

@@ -7,9 +7,9 @@ import type { GossipPortLimits } from '../membership/gossip-port.ts'
 import type { YoungGenerationGc } from '../../net/loop/young-generation-gc.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import { ExceededLimits, type Limit, type LimitReport } from './exceeded-limits.ts'
-import { portGuard } from './port-guard.ts'
+import { createPortGuard } from './port-guard.ts'
 import type { PortGuard, PortLimits } from './port-guard.ts'
-import { noteSessionLimit } from './session-limit.ts'
+import { recordSessionLimit } from './session-limit.ts'
 import { bufferedBytesMax } from './settings.ts'
 
 /** A port's guard and buffer budget, and the counters for exceeded limits. */
@@ -42,7 +42,7 @@ export interface OtherProcesses {
     | ((port: SharedPort, socket: Socket, ended: () => void, tcpPort?: string) => void)
     | undefined
   /** Called for each address that this process bans. */
-  readonly banned?: ((port: PortName, address: string) => void) | undefined
+  readonly onBan?: ((port: PortName, address: string) => void) | undefined
 }
 
 export interface NodeLimitsOptions {
@@ -87,12 +87,12 @@ export class NodeLimits {
    */
   forPort(port: PortName, isServedHere = false): PortBounds {
     const { exceeded, budget, youngGc } = this
-    const { take, banned } = this.processes
-    const guard = portGuard(port, {
-      limits: limitsOf(this.config, port),
+    const { take, onBan } = this.processes
+    const guard = createPortGuard(port, {
+      limits: getPortLimits(this.config, port),
       exceeded,
       youngGc,
-      banned: banned && ((address) => banned(port, address)),
+      onBan: onBan && ((address) => onBan(port, address)),
       ...(port !== 'admin' &&
         !isServedHere && {
           handOver: take && ((...connection) => take(port, ...connection)),
@@ -104,7 +104,7 @@ export class NodeLimits {
 
   /** Applies reloaded connection limits. */
   reload(config: LimitSettings): void {
-    for (const [port, guard] of this.guards) guard.configure(limitsOf(config, port))
+    for (const [port, guard] of this.guards) guard.configure(getPortLimits(config, port))
   }
 
   /** The last time that any client, agent or load balancer was connected to a port. */
@@ -137,30 +137,31 @@ export class NodeLimits {
   forGossip(): GossipPortLimits {
     return {
       ...this.config.cluster.gossip,
-      exceeded: (limit, address) => this.exceeded.note(`cluster.gossip.${limit}`, address),
+      exceeded: (limit, address) => this.exceeded.record(`cluster.gossip.${limit}`, address),
     }
   }
 
   /** Records a violation of a limit that a feature enforces itself. */
-  note(limit: Limit, peer: string): void {
-    this.exceeded.note(limit, peer)
+  recordExceeded(limit: Limit, peer: string): void {
+    this.exceeded.record(limit, peer)
   }
 
   /** Records the limit that caused a session or stream to close, if any. */
-  readonly noteEnd = (error: YamuxError): void => noteSessionLimit(this.exceeded, error)
+  readonly recordSessionLimit = (error: YamuxError): void =>
+    recordSessionLimit(this.exceeded, error)
 }
 
-function limitsOf(config: LimitSettings, port: PortName): PortLimits {
+function getPortLimits(config: LimitSettings, port: PortName): PortLimits {
   const { limits } = config[port]
   // Trusted load balancers are exempt from per-address limits.
-  return { ...limits, exempt: [...limits.exempt, ...proxiesOf(config, port)] }
+  return { ...limits, exempt: [...limits.exempt, ...getTrustedProxies(config, port)] }
 }
 
 /**
  * Returns a port's trusted proxies. With `share_proxy_port`, listeners reach the upstream port
  * through the proxy port's load balancer, so that one counts too.
  */
-function proxiesOf({ proxy, upstream }: LimitSettings, port: PortName): readonly string[] {
+function getTrustedProxies({ proxy, upstream }: LimitSettings, port: PortName): readonly string[] {
   if (port !== 'upstream') return port === 'proxy' ? proxy.trustedProxies : []
   return [...upstream.trustedProxies, ...(upstream.shareProxyPort ? proxy.trustedProxies : [])]
 }

@@ -1,13 +1,13 @@
 import type { Server, Socket } from 'node:net'
-import { refusesBadToken } from '../../auth/denial.ts'
+import { isBadTokenResponse } from '../../auth/denial.ts'
 import { DescriptorReserve } from '../../net/limits/descriptor-reserve.ts'
-import { type LocalReply, replyBytes, requestError } from '../../net/http/local-reply.ts'
+import { type LocalReply, serializeReply, requestError } from '../../net/http/local-reply.ts'
 import { Bans, type BannedAddress } from '../../net/limits/bans.ts'
-import { ConnectionLimits, type Introduction } from '../../net/limits/connection-limits.ts'
-import { ClientTurns } from '../../net/limits/client-turns.ts'
-import { NetworkSet } from '../../net/limits/network-set.ts'
+import { ConnectionLimits, type ClientResolver } from '../../net/limits/connection-limits.ts'
+import { ClientQuotas } from '../../net/limits/client-quotas.ts'
+import { CidrSet } from '../../net/limits/cidr-set.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
-import type { TurnShare } from '../../net/loop/turn-share.ts'
+import type { LoopQuota } from '../../net/loop/loop-quota.ts'
 import type { YoungGenerationGc } from '../../net/loop/young-generation-gc.ts'
 import type { ExceededLimits } from './exceeded-limits.ts'
 
@@ -19,7 +19,7 @@ export interface PortGuard {
    * Applies the limits to a server. `silenceMs` is how long a new connection may go without sending
    * data. `introduce` determines the client behind a load balancer.
    */
-  attach(server: Server, silenceMs: () => number, introduce?: Introduction): void
+  attach(server: Server, silenceMs: () => number, resolveClient?: ClientResolver): void
   /**
    * Counts a connection transferred from another port. Returns false if it is refused, or held open
    * because of a ban.
@@ -31,7 +31,7 @@ export interface PortGuard {
    */
   acceptBare(
     socket: Socket,
-    port: { name: string; introduce: Introduction | undefined },
+    port: { name: string; resolveClient: ClientResolver | undefined },
     next: () => void,
   ): void
   /** Applies changed limits. Open connections and active bans are kept. */
@@ -39,7 +39,7 @@ export interface PortGuard {
   /** Whether the address is exempt from per-address limits, because many clients may share it. */
   readonly isExempt: (address: string) => boolean
   /** Returns the event-loop time budget for reading from a connection. */
-  readonly shareOf: (socket: Socket) => TurnShare
+  readonly getQuota: (socket: Socket) => LoopQuota
   /** Bans an address that is flooding this node. */
   ban(address: string): void
   /** Applies a ban made by another process of this node. */
@@ -48,10 +48,7 @@ export interface PortGuard {
    * Returns the reply for a banned client behind a proxy. The connection belongs to the proxy and
    * may carry other clients, so it is neither held nor closed.
    */
-  banRefusal(client: {
-    readonly address: string
-    readonly namedAddress: string
-  }): LocalReply | undefined
+  checkBan(client: { readonly address: string; readonly clientIp: string }): LocalReply | undefined
   /** Lists the currently banned addresses. */
   bans(): readonly BannedAddress[]
   /** Lifts an address's ban. Returns whether it was banned. */
@@ -62,15 +59,15 @@ export interface PortGuard {
    * Records a malformed head. Returns true once the address has sent so many that it no longer gets
    * a response.
    */
-  sentMalformed(socket: Socket): boolean
+  recordMalformedHead(socket: Socket): boolean
   /**
    * If `reply` rejects a bad token, counts the failure and bans the client after too many. Closes
    * the connection unless it belongs to a proxy, and returns whether it did. `address` is the
    * client IP as reported by trusted proxies.
    */
-  cutsOff(socket: Socket, reply: object | undefined, address?: string): boolean
+  closeIfBadTokenFlood(socket: Socket, reply: object | undefined, address?: string): boolean
   /** Resolves once the port has no connections. */
-  untilEmpty(): Promise<void>
+  waitUntilEmpty(): Promise<void>
   /** Closes connections from banned addresses and those that have not sent any data yet. */
   close(): void
 }
@@ -87,9 +84,9 @@ export interface PortLimits {
  * 1/HELD_DIVISOR of the connection limit.
  */
 const HELD_MAX = 8_192
-const HELD_SHARE = 8
+const HELD_DIVISOR = 8
 
-const REFUSAL = replyBytes({
+const TOO_MANY_CONNECTIONS = serializeReply({
   status: 429,
   error: 'too many connections from this address',
   kind: 'request',
@@ -98,69 +95,72 @@ const REFUSAL = replyBytes({
 const BANNED = requestError(429, 'this address is banned for a flood')
 
 /** The limit to count when a connection times out without sending any data. */
-const SILENCE = {
+const FIRST_BYTE_LIMITS = {
   proxy: 'proxy.http.read_header_timeout',
   upstream: 'upstream.limits.handshake_timeout',
   // The admin port has no setting for this timeout.
   admin: undefined,
 } as const
 
-interface PortGuardParts {
+interface PortGuardOptions {
   readonly limits: PortLimits
   readonly exceeded: ExceededLimits
   readonly youngGc: YoungGenerationGc
   /** Hands connections to another process instead of the port's server. */
   readonly handOver?: ((socket: Socket, ended: () => void, tcpPort?: string) => void) | undefined
   /** Called for each address that this process bans. */
-  readonly banned?: ((address: string) => void) | undefined
+  readonly onBan?: ((address: string) => void) | undefined
 }
 
 /** Creates a port's guard, which also counts the connections that it refuses. */
-export function portGuard(port: 'proxy' | 'upstream' | 'admin', parts: PortGuardParts): PortGuard {
-  const { limits, exceeded, youngGc, handOver, banned } = parts
-  const exempt = new NetworkSet(limits.exempt)
-  const bans = new Bans({ ...banLimits(limits), exempt, banned })
-  const turns = new ClientTurns(exempt)
+export function createPortGuard(
+  port: 'proxy' | 'upstream' | 'admin',
+  options: PortGuardOptions,
+): PortGuard {
+  const { limits, exceeded, youngGc, handOver, onBan } = options
+  const exempt = new CidrSet(limits.exempt)
+  const bans = new Bans({ ...toBanLimits(limits), exempt, onBan })
+  const turns = new ClientQuotas(exempt)
   const connections = new ConnectionLimits({
-    ...connectionLimits(limits),
+    ...toConnectionLimits(limits),
     exempt,
     bans,
     youngGc,
     // The admin port may use the reserved file descriptors, since health checks and metrics matter
     // most during an overload.
     reserve: port === 'admin' ? undefined : new DescriptorReserve(),
-    exceeded: (limit, address) =>
-      exceeded.note(limit === 'open_files' ? limit : `${port}.limits.${limit}`, address),
+    onExceeded: (limit, address) =>
+      exceeded.record(limit === 'open_files' ? limit : `${port}.limits.${limit}`, address),
   })
   return {
     get lastUsedMs() {
       return connections.lastUsedMs
     },
-    attach: (server, silenceMs, introduce) =>
+    attach: (server, firstByteTimeoutMs, resolveClient) =>
       connections.limit(server, {
-        refusal: REFUSAL.toString(),
+        rejectionResponse: TOO_MANY_CONNECTIONS.toString(),
         handOver,
-        silenceMs,
-        introduce,
-        wasSilent: (address) => {
-          const limit = SILENCE[port]
-          if (limit !== undefined) exceeded.note(limit, address)
+        firstByteTimeoutMs,
+        resolveClient,
+        onFirstByteTimeout: (address) => {
+          const limit = FIRST_BYTE_LIMITS[port]
+          if (limit !== undefined) exceeded.record(limit, address)
         },
       }),
-    admit: (socket) => connections.admit(socket, REFUSAL.toString()),
-    acceptBare: (socket, { name, introduce }, next) => {
+    admit: (socket) => connections.admit(socket, TOO_MANY_CONNECTIONS.toString()),
+    acceptBare: (socket, { name, resolveClient }, next) => {
       const toWorker = handOver && ((_: Socket, ended: () => void) => handOver(socket, ended, name))
-      connections.acceptBare(socket, { introduce, handOver: toWorker }, next)
+      connections.acceptRawTcp(socket, { resolveClient, handOver: toWorker }, next)
     },
-    configure: (changed) => {
-      exempt.replace(changed.exempt)
-      bans.configure(banLimits(changed))
-      connections.configure(connectionLimits(changed))
+    configure: (newLimits) => {
+      exempt.replace(newLimits.exempt)
+      bans.configure(toBanLimits(newLimits))
+      connections.configure(toConnectionLimits(newLimits))
     },
     isExempt: (address) => address === '' || exempt.includes(address),
-    shareOf: (socket) => turns.shareOf(socket),
-    ...banMethods(port, bans, exceeded),
-    untilEmpty: async () => connections.untilEmpty(),
+    getQuota: (socket) => turns.getQuota(socket),
+    ...createBanMethods(port, bans, exceeded),
+    waitUntilEmpty: async () => connections.waitUntilEmpty(),
     close: () => {
       connections.close()
       bans.close()
@@ -170,41 +170,52 @@ export function portGuard(port: 'proxy' | 'upstream' | 'admin', parts: PortGuard
 
 type BanMethods = Pick<
   PortGuard,
-  'ban' | 'adoptBan' | 'banRefusal' | 'bans' | 'unban' | 'flooded' | 'cutsOff' | 'sentMalformed'
+  | 'ban'
+  | 'adoptBan'
+  | 'checkBan'
+  | 'bans'
+  | 'unban'
+  | 'flooded'
+  | 'closeIfBadTokenFlood'
+  | 'recordMalformedHead'
 >
 
-function banMethods(port: keyof typeof SILENCE, bans: Bans, exceeded: ExceededLimits): BanMethods {
+function createBanMethods(
+  port: keyof typeof FIRST_BYTE_LIMITS,
+  bans: Bans,
+  exceeded: ExceededLimits,
+): BanMethods {
   return {
     ban: (address) => bans.ban(address),
     adoptBan: (address) => bans.adopt(address),
-    banRefusal: ({ address, namedAddress }) => {
-      const leftMs = namedAddress === address ? 0 : bans.leftMs(namedAddress)
+    checkBan: ({ address, clientIp }) => {
+      const leftMs = clientIp === address ? 0 : bans.remainingMs(clientIp)
       if (leftMs === 0) return undefined
-      exceeded.note(`${port}.limits.flood_ban`, namedAddress)
-      return { ...BANNED, fields: { 'Retry-After': String(Math.ceil(leftMs / 1_000)) } }
+      exceeded.record(`${port}.limits.flood_ban`, clientIp)
+      return { ...BANNED, headers: { 'Retry-After': String(Math.ceil(leftMs / 1_000)) } }
     },
     bans: () => bans.list(),
     unban: (address) => bans.lift(address),
     flooded: (address) => {
-      exceeded.note('flood', address)
+      exceeded.record('flood', address)
       bans.ban(address)
     },
-    cutsOff: (socket, reply, address = peerAddress(socket)) => {
-      if (!refusesBadToken(reply) || !bans.sentBadToken(address)) return false
-      exceeded.note('bad_tokens', address)
+    closeIfBadTokenFlood: (socket, reply, address = peerAddress(socket)) => {
+      if (!isBadTokenResponse(reply) || !bans.recordBadToken(address)) return false
+      exceeded.record('bad_tokens', address)
       if (address !== peerAddress(socket)) return false
       socket.destroy()
       return true
     },
-    sentMalformed: (socket) => bans.sentBrokenHead(peerAddress(socket)),
+    recordMalformedHead: (socket) => bans.recordMalformedHead(peerAddress(socket)),
   }
 }
 
-function connectionLimits({ maxConnections: max, maxConnectionsPerAddress }: PortLimits) {
+function toConnectionLimits({ maxConnections: max, maxConnectionsPerAddress }: PortLimits) {
   return { max, maxPerAddress: maxConnectionsPerAddress }
 }
 
-function banLimits({ maxConnections, floodBanMs }: PortLimits) {
-  const share = maxConnections === 0 ? HELD_MAX : maxConnections / HELD_SHARE
-  return { banMs: floodBanMs, heldMax: Math.min(HELD_MAX, share) }
+function toBanLimits({ maxConnections, floodBanMs }: PortLimits) {
+  const heldQuota = maxConnections === 0 ? HELD_MAX : maxConnections / HELD_DIVISOR
+  return { banMs: floodBanMs, tarpitMax: Math.min(HELD_MAX, heldQuota) }
 }

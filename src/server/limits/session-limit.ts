@@ -3,12 +3,12 @@ import type { YamuxError } from '../../yamux/errors.ts'
 import type { ExceededLimits, Limit } from './exceeded-limits.ts'
 
 /** Records the limit that caused a session or stream to close, if any. */
-export function noteSessionLimit(exceeded: ExceededLimits, error: YamuxError, peer = ''): void {
-  const limit = sessionLimit(error)
-  if (limit !== undefined) exceeded.note(limit, error.client || peer)
+export function recordSessionLimit(exceeded: ExceededLimits, error: YamuxError, peer = ''): void {
+  const limit = limitForError(error)
+  if (limit !== undefined) exceeded.record(limit, error.client || peer)
 }
 
-function sessionLimit(error: YamuxError): Limit | undefined {
+function limitForError(error: YamuxError): Limit | undefined {
   switch (error.code) {
     case 'flood':
       return 'flood'

@@ -1,7 +1,7 @@
 import type { Field } from '../../config/schema/field.ts'
 import { bytes } from '../../config/schema/number-fields.ts'
 import { section } from '../../config/schema/section.ts'
-import { BUFFER_SHARE, containerMemory } from '../../workers/container-memory.ts'
+import { BUFFER_FRACTION, getContainerMemory } from '../../workers/container-memory.ts'
 
 const MIB = 1_048_576
 
@@ -18,9 +18,9 @@ export const limitsSection = section(
         reload: 'workers',
         help:
           'Maximum bytes of unread responses and HTTP/2 uploads that the whole node may ' +
-            'buffer. The client with the most buffered data is paused, and its streams are ' +
-            "reset if the limit is exceeded. auto: 512MiB or a quarter of the container's " +
-            'memory limit, whichever is less.',
+          'buffer. The client with the most buffered data is paused, and its streams are ' +
+          "reset if the limit is exceeded. auto: 512MiB or a quarter of the container's " +
+          'memory limit, whichever is less.',
       }),
     ),
   },
@@ -28,9 +28,9 @@ export const limitsSection = section(
 )
 
 /** Resolves `limits.max_buffered_bytes` to a byte count. */
-export function bufferedBytesMax(setting: number, memoryBytes = containerMemory()): number {
+export function bufferedBytesMax(setting: number, memoryBytes = getContainerMemory()): number {
   if (setting !== AUTO) return setting
-  return Math.min(AUTO_BYTES_MAX, Math.floor(memoryBytes * BUFFER_SHARE))
+  return Math.min(AUTO_BYTES_MAX, Math.floor(memoryBytes * BUFFER_FRACTION))
 }
 
 function autoByDefault(field: Field<number>): Field<number> {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { formatHostPort, parseHostPort } from '../../std/host-port.ts'
 import { AdvertisedAddresses } from './advertised-addresses.ts'
-import { addressesOf, resolveJoinAddress, SYSTEM_NETWORK } from './host-network.ts'
+import { resolveHost, resolveJoinAddress, SYSTEM_NETWORK } from './host-network.ts'
 
 /** A fake machine with routes and DNS. `names` may change while the node is retrying. */
 async function find(machine) {
@@ -12,9 +12,9 @@ async function find(machine) {
     config: { join, joinTimeoutMs: 60_000, gossip },
     network: {
       interfaces: () => ['127.0.0.1', '::1', ...has],
-      sourceFor: async (target) => routes[target],
+      findSourceAddress: async (target) => routes[target],
       resolve: async (host) => {
-        if (!/^[a-z.]+$/.test(host)) return addressesOf(host)
+        if (!/^[a-z.]+$/.test(host)) return resolveHost(host)
         return names[host] ?? Promise.reject(new Error('ENOTFOUND'))
       },
     },
@@ -22,7 +22,7 @@ async function find(machine) {
       nowMs: () => nowMs,
       wait: async (delayMs) => new Promise(setImmediate).then(() => void (nowMs += delayMs)),
     },
-    waiting: machine.waiting ?? (() => {}),
+    onResolveRetry: machine.waiting ?? (() => {}),
   })
   return { own, gossip: formatHostPort(own.gossip(gossip.bindAddr, gossip.advertiseAddr)) }
 }
@@ -59,9 +59,12 @@ test.each([
     { ...DUAL, advertise: 'me:8003', names: { me: ['127.0.1.1', '10.0.0.9', '10.0.0.1'] } },
     '10.0.0.1:8003',
   ],
-])('AdvertisedAddresses: chooses the gossip address on a machine with %s', async (_name, machine, advertised) => {
-  expect((await find(machine)).gossip).toBe(advertised)
-})
+])(
+  'AdvertisedAddresses: chooses the gossip address on a machine with %s',
+  async (_name, machine, advertised) => {
+    expect((await find(machine)).gossip).toBe(advertised)
+  },
+)
 
 const OTHERS = { ...DUAL, join: ['10.0.0.2'] }
 
@@ -88,15 +91,20 @@ test.each([
   ['203.0.113.1:8003', ':8002', '', '10.0.0.1:8002'],
   ['', ':8002', 'admin.example.com:443', 'admin.example.com:443'],
   ['', ':8002', ':9002', '10.0.0.1:9002'],
-])('AdvertisedAddresses: with gossip at "%s", a port bound to %s with advertise_addr "%s" ' +
-  'advertises %s', async (...row) => {
-  const [advertise, bound, configured, advertised] = row
-  const { own } = await find({ ...DUAL, advertise })
-  expect(formatHostPort(own.of(parseHostPort(bound), parseHostPort(configured)))).toBe(advertised)
-})
+])(
+  'AdvertisedAddresses: with gossip at "%s", a port bound to %s with advertise_addr "%s" ' +
+    'advertises %s',
+  async (...row) => {
+    const [advertise, bound, configured, advertised] = row
+    const { own } = await find({ ...DUAL, advertise })
+    expect(formatHostPort(own.forPort(parseHostPort(bound), parseHostPort(configured)))).toBe(
+      advertised,
+    )
+  },
+)
 
 test('SYSTEM_NETWORK: the source address for a loopback target is loopback', async () => {
-  expect(await SYSTEM_NETWORK.sourceFor('127.0.0.2')).toBe('127.0.0.1')
+  expect(await SYSTEM_NETWORK.findSourceAddress('127.0.0.2')).toBe('127.0.0.1')
 })
 
 test.each([

@@ -1,11 +1,11 @@
 import { isIPv6 } from 'node:net'
-import { NetworkSet } from '../../net/limits/network-set.ts'
+import { CidrSet } from '../../net/limits/cidr-set.ts'
 import type { Timers } from '../../net/loop/timers.ts'
 import { ListenError } from '../../net/socket/listen.ts'
 import { describeError } from '../../std/errors.ts'
 import { isIpAddress, isLoopback, parseHostPort, type HostPort } from '../../std/host-port.ts'
 import type { HostNetwork } from './host-network.ts'
-import { isAnyAddress, takesFamilyOf } from './node-address.ts'
+import { isWildcardAddress, supportsIpFamily } from './node-address.ts'
 
 interface AdvertisingOptions {
   readonly config: {
@@ -16,7 +16,7 @@ interface AdvertisingOptions {
   readonly network: HostNetwork
   readonly timers: Pick<Timers, 'nowMs' | 'wait'>
   /** Called once if the advertised hostname does not resolve on the first attempt. */
-  readonly waiting: (name: string, reason: string) => void
+  readonly onResolveRetry: (name: string, reason: string) => void
 }
 
 const SETTING = 'cluster.gossip.advertise_addr'
@@ -26,20 +26,20 @@ const LOOPBACK = '127.0.0.1'
  * The DNS timeout for the join hostnames. After that, the address is chosen from the local
  * interfaces.
  */
-const LOOKUP_MS = 2_000
+const LOOKUP_TIMEOUT_MS = 2_000
 const RETRY_MS = 1_000
 
 /** Limits the number of route lookups, since a join hostname can resolve to many addresses. */
 const ROUTES_MAX = 16
 
 /** Loopback and link-local addresses, which routers do not forward (RFC 6890 §2.2). */
-const LOCAL = ['127.0.0.0/8', '169.254.0.0/16', '::1', 'fe80::/10']
+const NON_ROUTABLE_CIDRS = ['127.0.0.0/8', '169.254.0.0/16', '::1', 'fe80::/10']
 
 /**
  * CIDR ranges for ranking interface addresses, best first: private IPv4 (RFC 1918), shared IPv4
  * (RFC 6598), any IPv4, unique local IPv6, any IPv6.
  */
-const PREFERRED = [
+const PREFERRED_CIDRS = [
   ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16'],
   ['100.64.0.0/10'],
   ['0.0.0.0/0'],
@@ -75,53 +75,71 @@ export class AdvertisedAddresses {
   static async find(options: AdvertisingOptions): Promise<AdvertisedAddresses> {
     const { config, network } = options
     const { bindAddr, advertiseAddr } = config.gossip
-    const own = network.interfaces()
+    const localIps = network.interfaces()
     // A port bound to loopback cannot reach other machines, so it cannot advertise a wrong address
     // to them.
-    const targets = isLoopback(bindAddr.host) ? [] : await joinTargets(options)
-    const hosts = bestHosts(await routeSources(targets, network), own)
-    const named = [advertiseAddr?.host ?? '', bindAddr.host].find((host) => !isAnyAddress(host))
-    const found = named === undefined ? hosts : await resolved(named, options)
-    const host = chooseHost(bindAddr.host, found, hosts)
-    const other = targets.find((target) => !isLoopback(target) && !own.includes(target))
-    if (other !== undefined && isLoopback(host)) throw unreachable(other, named)
+    const targets = isLoopback(bindAddr.host) ? [] : await resolveJoinTargets(options)
+    const hosts = rankHosts(await findRouteSources(targets, network), localIps)
+    const configuredHost = [advertiseAddr?.host ?? '', bindAddr.host].find(
+      (host) => !isWildcardAddress(host),
+    )
+    const candidates =
+      configuredHost === undefined ? hosts : await resolveWithRetry(configuredHost, options)
+    const host = chooseHost(bindAddr.host, candidates, hosts)
+    const remoteTarget = targets.find((target) => !isLoopback(target) && !localIps.includes(target))
+    if (remoteTarget !== undefined && isLoopback(host))
+      throw createUnreachableError(remoteTarget, configuredHost)
     return new AdvertisedAddresses(host, hosts)
   }
 
   gossip(bound: HostPort, configured: HostPort | undefined): HostPort {
-    return { host: this.gossipHost, port: portOf(bound, configured) }
+    return { host: this.gossipHost, port: choosePort(bound, configured) }
   }
 
   /** Returns the address to advertise for the proxy port or the admin port. */
-  of(bound: HostPort, configured: HostPort | undefined): HostPort {
-    const named = [configured?.host ?? '', bound.host].find((host) => !isAnyAddress(host))
-    const host = named ?? this.hosts.find((own) => takesFamilyOf(bound.host, own)) ?? LOOPBACK
-    return { host, port: portOf(bound, configured) }
+  forPort(bound: HostPort, configured: HostPort | undefined): HostPort {
+    const configuredHost = [configured?.host ?? '', bound.host].find(
+      (host) => !isWildcardAddress(host),
+    )
+    const host =
+      configuredHost ??
+      this.hosts.find((localIp) => supportsIpFamily(bound.host, localIp)) ??
+      LOOPBACK
+    return { host, port: choosePort(bound, configured) }
   }
 }
 
-function portOf(bound: HostPort, configured: HostPort | undefined): number {
+function choosePort(bound: HostPort, configured: HostPort | undefined): number {
   return configured === undefined || configured.port === 0 ? bound.port : configured.port
 }
 
 /**
  * Resolves the join addresses to IPs. Hostnames that do not resolve in time are returned unchanged.
  */
-async function joinTargets({ config, network, timers }: AdvertisingOptions): Promise<string[]> {
+async function resolveJoinTargets({
+  config,
+  network,
+  timers,
+}: AdvertisingOptions): Promise<string[]> {
   if (config.join.length === 0) return []
-  const late = timers.wait(LOOKUP_MS)
-  const lists = config.join.map(async (written) => {
-    const host = parseHostPort(written)?.host ?? written
-    return Promise.race([network.resolve(host).catch(() => [host]), late.then(() => [host])])
+  const timeout = timers.wait(LOOKUP_TIMEOUT_MS)
+  const lists = config.join.map(async (joinAddress) => {
+    const host = parseHostPort(joinAddress)?.host ?? joinAddress
+    return Promise.race([network.resolve(host).catch(() => [host]), timeout.then(() => [host])])
   })
-  return (await Promise.all(lists)).flat().filter((target) => !isAnyAddress(target))
+  return (await Promise.all(lists)).flat().filter((target) => !isWildcardAddress(target))
 }
 
 /** Returns the source addresses that this machine would use to reach the targets. */
-async function routeSources(targets: readonly string[], network: HostNetwork): Promise<string[]> {
+async function findRouteSources(
+  targets: readonly string[],
+  network: HostNetwork,
+): Promise<string[]> {
   // Prefer IPv4, because 0.2.0 nodes gossip only over IPv4 by default.
   const addresses = targets.filter(isIpAddress).toSorted(ipv4First).slice(0, ROUTES_MAX)
-  const sources = await Promise.all(addresses.map(async (target) => network.sourceFor(target)))
+  const sources = await Promise.all(
+    addresses.map(async (target) => network.findSourceAddress(target)),
+  )
   return sources.filter((source) => source !== undefined)
 }
 
@@ -129,11 +147,11 @@ function ipv4First(a: string, b: string): number {
   return Number(isIPv6(a)) - Number(isIPv6(b))
 }
 
-function bestHosts(sources: readonly string[], own: readonly string[]): string[] {
-  const local = new NetworkSet(LOCAL)
-  const ranked = PREFERRED.flatMap((networks) => {
-    const set = new NetworkSet(networks)
-    return own.filter((address) => set.includes(address) && !local.includes(address))
+function rankHosts(sources: readonly string[], localIps: readonly string[]): string[] {
+  const local = new CidrSet(NON_ROUTABLE_CIDRS)
+  const ranked = PREFERRED_CIDRS.flatMap((cidrs) => {
+    const set = new CidrSet(cidrs)
+    return localIps.filter((address) => set.includes(address) && !local.includes(address))
   })
   // A route may start at a link-local IPv4 address, which works within one link. A link-local IPv6
   // address needs a zone (`%eth0`), which means nothing to another machine.
@@ -145,20 +163,27 @@ function bestHosts(sources: readonly string[], own: readonly string[]): string[]
  * Chooses the best of `candidates`. Prefers an IP family that the port listens on, and within it an
  * address of this machine, then any non-loopback address.
  */
-function chooseHost(bound: string, found: readonly string[], hosts: readonly string[]): string {
-  const usable = found.filter((host) => takesFamilyOf(bound, host)).toSorted(ipv4First)
-  const own = hosts.find((host) => usable.includes(host))
+function chooseHost(
+  bound: string,
+  candidates: readonly string[],
+  hosts: readonly string[],
+): string {
+  const usable = candidates.filter((host) => supportsIpFamily(bound, host)).toSorted(ipv4First)
+  const localIp = hosts.find((host) => usable.includes(host))
   // Accept a configured address of the other IP family, because NAT may translate it.
-  const translated = found === hosts ? undefined : found[0]
-  return own ?? usable.find((host) => !isLoopback(host)) ?? usable[0] ?? translated ?? LOOPBACK
+  const translated = candidates === hosts ? undefined : candidates[0]
+  return localIp ?? usable.find((host) => !isLoopback(host)) ?? usable[0] ?? translated ?? LOOPBACK
 }
 
 /**
  * Resolves the gossip hostname. An advertised hostname is retried until the join timeout, because
  * the DNS record of a pod or machine may appear some time after it starts.
  */
-async function resolved(name: string, options: AdvertisingOptions): Promise<readonly string[]> {
-  const { config, network, timers, waiting } = options
+async function resolveWithRetry(
+  name: string,
+  options: AdvertisingOptions,
+): Promise<readonly string[]> {
+  const { config, network, timers, onResolveRetry } = options
   const deadlineMs = timers.nowMs() + config.joinTimeoutMs
   for (let isFirst = true; ; isFirst = false) {
     try {
@@ -170,18 +195,24 @@ async function resolved(name: string, options: AdvertisingOptions): Promise<read
         const text = `gossip port: cannot resolve ${name} (${reason}); use an IP address`
         throw new ListenError('listen', text)
       }
-      if (isFirst) waiting(name, reason)
+      if (isFirst) onResolveRetry(name, reason)
     }
     // oxlint-disable-next-line no-await-in-loop -- one attempt after the other
     await timers.wait(RETRY_MS)
   }
 }
 
-function unreachable(other: string, named: string | undefined): ListenError {
+function createUnreachableError(
+  remoteTarget: string,
+  configuredHost: string | undefined,
+): ListenError {
   const cause =
-    named === undefined
+    configuredHost === undefined
       ? 'the port listens only on loopback addresses of this machine'
-      : `${named} is a loopback address`
+      : `${configuredHost} is a loopback address`
   const remedy = `set ${SETTING} to an address that the other nodes can reach`
-  return new ListenError('listen', `gossip port: ${other} cannot reach it: ${cause}; ${remedy}`)
+  return new ListenError(
+    'listen',
+    `gossip port: ${remoteTarget} cannot reach it: ${cause}; ${remedy}`,
+  )
 }

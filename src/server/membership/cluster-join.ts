@@ -4,13 +4,13 @@ import { CodedError, describeError, toError } from '../../std/errors.ts'
 import { formatHostPort, type HostPort } from '../../std/host-port.ts'
 import type { Timers } from '../../net/loop/timers.ts'
 import { resolveJoinAddress } from './host-network.ts'
-import { OwnAddresses, type GossipPlace } from './own-addresses.ts'
-import { Readiness, type Finding, type StartVerdict } from './readiness.ts'
+import { LocalAddresses, type GossipAddresses } from './local-addresses.ts'
+import { Readiness, type SyncResult, type StartVerdict } from './readiness.ts'
 import type { ClusterConfig } from './settings.ts'
 
 /** The delay before retrying an address that responded, and one that did not. */
-const PENDING_PAUSE_MS = 50
-const SILENT_PAUSE_MS = 1_000
+const PENDING_RETRY_MS = 50
+const NO_RESPONSE_RETRY_MS = 1_000
 /** When a waiting node first logs its progress, and how often it logs after that. */
 const FIRST_LOG_MS = 1_000
 const LOG_INTERVAL_MS = 10_000
@@ -25,13 +25,13 @@ export class JoinError extends CodedError<'join'> {
 interface ClusterJoinOptions {
   readonly config: Pick<ClusterConfig, 'join' | 'joinTimeoutMs' | 'abortIfJoinFails'>
   readonly needsRecords: boolean
-  readonly place: GossipPlace
+  readonly addresses: GossipAddresses
   /** Has gossip contact these addresses, which exclude the local node's own. */
   readonly contact: (addresses: readonly string[], nowMs: number) => void
   /** Syncs state from the node at an address (see `InitialSync.syncFrom`). */
-  readonly visit: (address: string) => Promise<Finding>
+  readonly syncFrom: (address: string) => Promise<SyncResult>
   /** Returns an error message while another live node holds this node's ID. */
-  readonly idTaken: () => string | undefined
+  readonly getIdConflict: () => string | undefined
   readonly timers: Timers
   readonly logger: Logger
 }
@@ -49,20 +49,20 @@ interface ClusterJoinOptions {
  */
 export class ClusterJoin {
   private readonly options: ClusterJoinOptions
-  private readonly own: OwnAddresses
+  private readonly localAddresses: LocalAddresses
   private readonly readiness: Readiness
   /** The addresses with a sync attempt in progress, or in the retry delay after one. */
-  private readonly visiting = new Set<string>()
+  private readonly syncingAddresses = new Set<string>()
   private state: 'idle' | 'waiting' | 'unsynced' | 'done' = 'idle'
   /** Settles the promise returned by `wait`. Set only while that promise is pending. */
-  private endWait: ((outcome: StartVerdict['kind'] | JoinError) => void) | undefined
+  private settleWait: ((outcome: StartVerdict['kind'] | JoinError) => void) | undefined
   private cancelTimer: (() => void) | undefined
   private nextLogMs = 0
 
   constructor(options: ClusterJoinOptions) {
-    const { config, place, needsRecords } = options
+    const { config, addresses, needsRecords } = options
     this.options = options
-    this.own = new OwnAddresses(place)
+    this.localAddresses = new LocalAddresses(addresses)
     this.readiness = new Readiness({ ...config, needsRecords }, options.timers.nowMs())
   }
 
@@ -72,11 +72,11 @@ export class ClusterJoin {
 
   /** Whether the node is unsynced, or is configured to join other nodes and has never seen one. */
   get mayMissNodes(): boolean {
-    return this.isUnsynced || (this.options.config.join.length > 0 && this.readiness.mustMeet)
+    return this.isUnsynced || (this.options.config.join.length > 0 && this.readiness.mustFindPeer)
   }
 
   /** Whether the node is still fetching the cluster's state. */
-  get isVisiting(): boolean {
+  get isSyncing(): boolean {
     return this.state === 'waiting' || this.isUnsynced
   }
 
@@ -88,30 +88,30 @@ export class ClusterJoin {
     this.state = 'waiting'
     this.nextLogMs = this.options.timers.nowMs() + FIRST_LOG_MS
     const outcome = await new Promise<StartVerdict['kind'] | JoinError>((resolve) => {
-      this.endWait = resolve
-      this.review()
+      this.settleWait = resolve
+      this.evaluate()
     })
     this.state = outcome === 'unsynced' ? 'unsynced' : 'done'
     if (outcome instanceof JoinError) throw outcome
   }
 
   /** Records that gossip discovered a peer at this address. */
-  met(address: string): void {
-    if (this.state === 'done' && this.readiness.hasMet) return
-    this.readiness.met(address)
-    this.review()
+  recordPeer(address: string): void {
+    if (this.state === 'done' && this.readiness.hasFoundPeer) return
+    this.readiness.recordPeer(address)
+    this.evaluate()
   }
 
   /** Records that a datagram sent to this address looped back to the local node. */
-  cameBack(address: string): void {
-    this.readiness.visited(address, 'own')
-    this.review()
+  recordLoopback(address: string): void {
+    this.readiness.recordResult(address, 'own')
+    this.evaluate()
   }
 
   /** Stops syncing. A pending `wait` never settles, so startup does not continue. */
   cancel(): void {
     this.state = 'done'
-    this.endWait = undefined
+    this.settleWait = undefined
     this.cancelTimer?.()
   }
 
@@ -119,88 +119,90 @@ export class ClusterJoin {
    * Resolves a join address and contacts the resulting addresses, except the local node's own.
    * Gossip keeps calling this after startup, which is how a long partition heals.
    */
-  lookUp(joinAddress: string): void {
-    const { place, logger } = this.options
-    resolveJoinAddress(joinAddress, place.advertised.port).then(
-      (addresses) => this.found(joinAddress, addresses),
+  resolveAndContact(joinAddress: string): void {
+    const { addresses, logger } = this.options
+    resolveJoinAddress(joinAddress, addresses.advertised.port).then(
+      (resolvedAddresses) => this.handleResolved(joinAddress, resolvedAddresses),
       (error: unknown) => {
         logger.debug('join address not resolved', { joinAddress, reason: describeError(error) })
-        this.readiness.failed(joinAddress, toError(error), this.options.timers.nowMs())
-        this.review()
+        this.readiness.recordLookupFailure(joinAddress, toError(error), this.options.timers.nowMs())
+        this.evaluate()
       },
     )
   }
 
-  private found(joinAddress: string, addresses: readonly HostPort[]): void {
-    const { own, readiness } = this
+  private handleResolved(joinAddress: string, addresses: readonly HostPort[]): void {
+    const { localAddresses, readiness } = this
     const nowMs = this.options.timers.nowMs()
-    const found = own
-      .usable(addresses)
+    const resolvedAddresses = localAddresses
+      .selectUsable(addresses)
       .map(formatHostPort)
-      .map((address) => ({ address, isOwn: own.includes(address) }))
-    readiness.found(joinAddress, found, nowMs)
-    const others = found.filter(({ isOwn }) => !isOwn).map(({ address }) => address)
+      .map((address) => ({ address, isLocal: localAddresses.includes(address) }))
+    readiness.recordLookup(joinAddress, resolvedAddresses, nowMs)
+    const others = resolvedAddresses.filter(({ isLocal }) => !isLocal).map(({ address }) => address)
     this.options.contact(others, nowMs)
-    this.review()
+    this.evaluate()
   }
 
   /**
    * Re-evaluates the join after new information: leaves the waiting or unsynced state if possible,
    * and starts any sync attempts that are due.
    */
-  private review(): void {
+  private evaluate(): void {
     const { timers, logger } = this.options
     this.checkWait()
     if (this.isUnsynced && this.readiness.decide(timers.nowMs()).kind !== 'unsynced') {
       this.state = 'done'
       logger.info('caught up with the cluster')
     }
-    if (!this.isVisiting) return
-    for (const address of this.readiness.toVisit) {
-      if (!this.visiting.has(address)) void this.visit(address)
+    if (!this.isSyncing) return
+    for (const address of this.readiness.addressesToSync) {
+      if (!this.syncingAddresses.has(address)) void this.syncFrom(address)
     }
   }
 
-  private async visit(address: string): Promise<void> {
-    this.visiting.add(address)
-    const finding = await this.options.visit(address)
-    this.readiness.visited(address, finding)
-    this.review()
-    const again = (): void => {
-      this.visiting.delete(address)
-      this.review()
+  private async syncFrom(address: string): Promise<void> {
+    this.syncingAddresses.add(address)
+    const result = await this.options.syncFrom(address)
+    this.readiness.recordResult(address, result)
+    this.evaluate()
+    const retry = (): void => {
+      this.syncingAddresses.delete(address)
+      this.evaluate()
     }
-    this.options.timers.after(finding === 'silent' ? SILENT_PAUSE_MS : PENDING_PAUSE_MS, again)
+    this.options.timers.after(result === 'silent' ? NO_RESPONSE_RETRY_MS : PENDING_RETRY_MS, retry)
   }
 
   /** Settles `wait` if the outcome is known, and otherwise schedules the next check. */
   private checkWait(): void {
-    if (this.endWait === undefined) return
+    if (this.settleWait === undefined) return
     this.cancelTimer?.()
-    const { config, idTaken, timers } = this.options
+    const { config, getIdConflict, timers } = this.options
     const nowMs = timers.nowMs()
     // An ID conflict is not logged here, because IdConflicts already logs it.
-    const conflict = idTaken()
+    const conflict = getIdConflict()
     if (conflict !== undefined) {
-      const givesUp = config.abortIfJoinFails && nowMs >= this.readiness.deadlineMs
-      return givesUp ? this.finish(new JoinError('join', conflict)) : this.checkAfter(ID_CHECK_MS)
+      const shouldAbort = config.abortIfJoinFails && nowMs >= this.readiness.deadlineMs
+      return shouldAbort
+        ? this.finish(new JoinError('join', conflict))
+        : this.checkAfter(ID_CHECK_MS)
     }
     const verdict = this.readiness.decide(nowMs)
     if (verdict.kind === 'wait') return this.waitUntil(verdict.untilMs, nowMs)
-    if (verdict.kind === 'fail') return this.finish(this.noAnswerError())
+    if (verdict.kind === 'fail') return this.finish(this.createTimeoutError())
     this.logStart(verdict.kind, nowMs)
     this.finish(verdict.kind)
   }
 
   private finish(outcome: StartVerdict['kind'] | JoinError): void {
-    this.endWait?.(outcome)
-    this.endWait = undefined
+    this.settleWait?.(outcome)
+    this.settleWait = undefined
   }
 
   private waitUntil(untilMs: number, nowMs: number): void {
     if (nowMs >= this.nextLogMs) {
       this.options.logger.info('waiting for the nodes to join', {
-        ...this.progress(nowMs),
+        ...this.getProgressFields(nowMs),
         'gives-up-in': formatDuration(Math.round(this.readiness.deadlineMs - nowMs)),
       })
       this.nextLogMs = nowMs + LOG_INTERVAL_MS
@@ -215,27 +217,27 @@ export class ClusterJoin {
 
   private logStart(verdict: StartVerdict['kind'], nowMs: number): void {
     const { logger } = this.options
-    const { isAlone, hasMet } = this.readiness
-    const about = this.progress(nowMs)
+    const { isAlone, hasFoundPeer } = this.readiness
+    const logFields = this.getProgressFields(nowMs)
     if (verdict === 'unsynced') {
       logger.warn(
         'starting without the state of the cluster; revoked tokens may be admitted',
-        about,
+        logFields,
       )
-    } else if (isAlone) logger.info('no other node to join yet; still looking', about)
-    else if (!hasMet) logger.warn('failed to join the cluster; retrying', about)
+    } else if (isAlone) logger.info('no other node to join yet; still looking', logFields)
+    else if (!hasFoundPeer) logger.warn('failed to join the cluster; retrying', logFields)
   }
 
-  private progress(nowMs: number): Record<string, string> {
-    return { tried: this.readiness.tried(), waited: this.readiness.waited(nowMs) }
+  private getProgressFields(nowMs: number): Record<string, string> {
+    return { tried: this.readiness.formatResults(), waited: this.readiness.formatElapsed(nowMs) }
   }
 
-  private noAnswerError(): JoinError {
-    const within = formatDuration(this.options.config.joinTimeoutMs)
+  private createTimeoutError(): JoinError {
+    const timeout = formatDuration(this.options.config.joinTimeoutMs)
     return new JoinError(
       'join',
-      `cluster: none of the nodes to join answered within ${within}: ` +
-        `${this.readiness.tried()}; check the addresses and the secret, or set ` +
+      `cluster: none of the nodes to join answered within ${timeout}: ` +
+        `${this.readiness.formatResults()}; check the addresses and the secret, or set ` +
         'cluster.abort_if_join_fails to false',
     )
   }

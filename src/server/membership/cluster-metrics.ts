@@ -4,13 +4,16 @@ import type { ClusterStatus, EntryCount } from './cluster-status.ts'
 import type { Membership } from './membership.ts'
 
 /** Registers the cluster metrics. Their values are read at scrape time. */
-export function measureCluster(
+export function registerClusterMetrics(
   metrics: Metrics,
   parts: { status: ClusterStatus; membership: Membership; gossipPort: GossipPort },
 ): void {
   const { status, membership, gossipPort } = parts
   metrics.gauge('piko_cluster_nodes', 'Number of nodes by status, as seen by this node.', () =>
-    Array.from(status.counts(), ([word, value]) => ({ labels: { status: word }, value })),
+    Array.from(status.counts(), ([nodeStatus, value]) => ({
+      labels: { status: nodeStatus },
+      value,
+    })),
   )
   metrics.gauge('piko_node_info', 'Always 1. The node_id label holds the ID of this node.', () => [
     { labels: { node_id: status.nodeId }, value: 1 },
@@ -26,58 +29,60 @@ export function measureCluster(
     () => Number(membership.isUnsynced),
   )
   const counts = () => membership.core?.counts
-  metrics.counterOf(
+  metrics.counterFunc(
     'piko_gossip_packet_bytes_inbound_total',
     'Bytes of gossip datagrams received.',
     () => counts()?.bytesIn ?? 0,
   )
-  metrics.counterOf(
+  metrics.counterFunc(
     'piko_gossip_packet_bytes_outbound_total',
     'Bytes of gossip datagrams sent.',
     () => counts()?.bytesOut ?? 0,
   )
-  metrics.counterOf(
+  metrics.counterFunc(
     'piko_gossip_packets_dropped_total',
     'Gossip datagrams dropped because they were not valid messages from this cluster.',
-    () => (counts()?.dropped ?? 0) + gossipPort.foreignPackets,
+    () => (counts()?.dropped ?? 0) + gossipPort.rejectedPackets,
   )
-  metrics.counterOf(
+  metrics.counterFunc(
     'piko_gossip_packets_replayed_total',
     'Encrypted gossip datagrams rejected as replays. Also counted as dropped.',
     () => gossipPort.replayedPackets,
   )
-  metrics.counterOf(
+  metrics.counterFunc(
     'piko_gossip_syncs_total',
     'Gossip state syncs over TCP started by this node.',
     () => counts()?.syncs ?? 0,
   )
-  measureItems(metrics, membership)
-  measureStreams(metrics, membership)
-  metrics.gauge('piko_gossip_entries', 'Number of gossip entries that this node stores for each node.', () =>
-    Array.from(status.entryCounts()).flatMap(entrySamples),
+  registerEntryMetrics(metrics, membership)
+  registerSyncMetrics(metrics, membership)
+  metrics.gauge(
+    'piko_gossip_entries',
+    'Number of gossip entries that this node stores for each node.',
+    () => Array.from(status.entryCounts()).flatMap(toEntrySamples),
   )
 }
 
 /** Registers counters for the entries in gossip messages, over both UDP and TCP. */
-function measureItems(metrics: Metrics, membership: Membership): void {
+function registerEntryMetrics(metrics: Metrics, membership: Membership): void {
   const sent = () => membership.core?.sent
   const received = () => membership.core?.received
-  metrics.counterOf(
+  metrics.counterFunc(
     'piko_gossip_digest_entries_inbound_total',
     'Gossip digest entries received. A digest has one entry per node.',
     () => received()?.digestEntries ?? 0,
   )
-  metrics.counterOf(
+  metrics.counterFunc(
     'piko_gossip_digest_entries_outbound_total',
     'Gossip digest entries sent. A digest has one entry per node.',
     () => sent()?.digestEntries ?? 0,
   )
-  metrics.counterOf(
+  metrics.counterFunc(
     'piko_gossip_delta_entries_inbound_total',
     'Gossip delta entries (changed keys) received.',
     () => received()?.entries ?? 0,
   )
-  metrics.counterOf(
+  metrics.counterFunc(
     'piko_gossip_delta_entries_outbound_total',
     'Gossip delta entries (changed keys) sent.',
     () => sent()?.entries ?? 0,
@@ -85,30 +90,30 @@ function measureItems(metrics: Metrics, membership: Membership): void {
 }
 
 /** Registers connection and byte counters for gossip syncs over TCP. */
-function measureStreams(metrics: Metrics, { syncs }: Membership): void {
-  metrics.counterOf(
+function registerSyncMetrics(metrics: Metrics, { syncs }: Membership): void {
+  metrics.counterFunc(
     'piko_gossip_connections_inbound_total',
     'Inbound TCP connections for gossip state syncs.',
     () => syncs.connectionsIn,
   )
-  metrics.counterOf(
+  metrics.counterFunc(
     'piko_gossip_connections_outbound_total',
     'Outbound TCP connections for gossip state syncs.',
     () => syncs.connectionsOut,
   )
-  metrics.counterOf(
+  metrics.counterFunc(
     'piko_gossip_stream_bytes_inbound_total',
     'Bytes received in gossip state syncs over TCP.',
     () => syncs.bytesIn,
   )
-  metrics.counterOf(
+  metrics.counterFunc(
     'piko_gossip_stream_bytes_outbound_total',
     'Bytes sent in gossip state syncs over TCP.',
     () => syncs.bytesOut,
   )
 }
 
-function entrySamples({ id, live, internal, deleted }: EntryCount) {
+function toEntrySamples({ id, live, internal, deleted }: EntryCount) {
   const sample = (isDeleted: boolean, isInternal: boolean, value: number) => ({
     labels: { node_id: id, deleted: String(isDeleted), internal: String(isInternal) },
     value,

@@ -1,15 +1,15 @@
 import type { ClusterTable } from '../../cluster/cluster-table.ts'
-import { reportedStatus, type ClusterNode } from '../../cluster/node.ts'
+import { getReportedStatus, type ClusterNode } from '../../cluster/node.ts'
 import { ADDRESS_KEY } from '../../gossip/entry.ts'
-import { shownName } from '../tenants/route-key.ts'
+import { displayName } from '../tenants/route-key.ts'
 import type { Membership } from './membership.ts'
 
 /** A node's status as reported by the status API, which uses the same values as the Go Piko. */
-type StatusWord = 'active' | 'unreachable' | 'left'
+type ApiNodeStatus = 'active' | 'unreachable' | 'left'
 
 export interface NodeIdentity {
   readonly id: string
-  readonly status: StatusWord
+  readonly status: ApiNodeStatus
   readonly proxy_addr: string
   readonly admin_addr: string
 }
@@ -73,7 +73,7 @@ export class ClusterStatus {
   /** Lists every known node with its endpoint and upstream counts, starting with the local node. */
   nodes(): (NodeIdentity & { endpoints: number; upstreams: number })[] {
     return Array.from(this.table.nodes(), (node) => ({
-      ...identityOf(node),
+      ...toNodeIdentity(node),
       endpoints: node.endpoints.size,
       upstreams: sum(node.endpoints.values()),
     }))
@@ -87,9 +87,9 @@ export class ClusterStatus {
     const node = id === 'local' ? this.table.localNode : this.table.node(id)
     if (node === undefined) return undefined
     const endpoints = new Map(
-      Array.from(node.endpoints, ([name, count]) => [shownName(name), count]),
+      Array.from(node.endpoints, ([name, count]) => [displayName(name), count]),
     )
-    return { ...identityOf(node), endpoints: endpoints.size > 0 ? endpoints : null }
+    return { ...toNodeIdentity(node), endpoints: endpoints.size > 0 ? endpoints : null }
   }
 
   /** Returns a node's admin port, or undefined if the node or its address is unknown. */
@@ -99,15 +99,15 @@ export class ClusterStatus {
   }
 
   /** Returns the number of nodes in each status. */
-  counts(): ReadonlyMap<StatusWord, number> {
-    const counts = new Map<StatusWord, number>([
+  counts(): ReadonlyMap<ApiNodeStatus, number> {
+    const counts = new Map<ApiNodeStatus, number>([
       ['active', 0],
       ['unreachable', 0],
       ['left', 0],
     ])
     for (const node of this.table.nodes()) {
-      const word = statusWordOf(node)
-      counts.set(word, (counts.get(word) as number) + 1)
+      const status = toApiStatus(node)
+      counts.set(status, (counts.get(status) as number) + 1)
     }
     return counts
   }
@@ -117,19 +117,19 @@ export class ClusterStatus {
     return Array.from(this.table.nodes(), (node) => ({
       id: node.id,
       addr: node.gossipAddress,
-      version: this.stateOf(node.id)?.version ?? 0,
-      left: reportedStatus(node) === 'left',
-      unreachable: reportedStatus(node) === 'unreachable',
-      expiry: this.expiryOf(node.id),
+      version: this.getNodeState(node.id)?.version ?? 0,
+      left: getReportedStatus(node) === 'left',
+      unreachable: getReportedStatus(node) === 'unreachable',
+      expiry: this.formatExpiry(node.id),
     })).sort((a, b) => (a.id < b.id ? -1 : 1))
   }
 
   /** Returns the gossip state of one node, including its entries. */
   gossipNode(id: string): (GossipNode & { Entries: GossipEntry[] }) | undefined {
-    const node = this.gossipNodes().find((known) => known.id === id)
+    const node = this.gossipNodes().find((candidate) => candidate.id === id)
     if (node === undefined) return undefined
-    const entries = Array.from(this.stateOf(id)?.entries() ?? [], (entry) => ({
-      key: shownName(entry.key),
+    const entries = Array.from(this.getNodeState(id)?.entries() ?? [], (entry) => ({
+      key: displayName(entry.key),
       value: entry.value,
       version: entry.version,
       internal: entry.key === ADDRESS_KEY,
@@ -141,31 +141,31 @@ export class ClusterStatus {
   /** Yields the live, internal and deleted entry counts for each node. */
   *entryCounts(): Generator<EntryCount> {
     for (const { id } of this.table.nodes()) {
-      const state = this.stateOf(id)
+      const state = this.getNodeState(id)
       if (state === undefined) continue
       const internal = state.get(ADDRESS_KEY) === undefined ? 0 : 1
       yield { id, live: state.liveSize - internal, internal, deleted: state.size - state.liveSize }
     }
   }
 
-  private expiryOf(id: string): string {
-    const atMs = this.membership.core?.forgottenAt(id)
+  private formatExpiry(id: string): string {
+    const atMs = this.membership.core?.getExpiryTime(id)
     return atMs === undefined ? NO_EXPIRY : new Date(performance.timeOrigin + atMs).toISOString()
   }
 
-  private stateOf(id: string) {
+  private getNodeState(id: string) {
     return this.membership.core?.cluster.node(id)?.state
   }
 }
 
-function identityOf(node: ClusterNode): NodeIdentity {
+function toNodeIdentity(node: ClusterNode): NodeIdentity {
   const { id, proxyAddress, adminAddress } = node
-  return { id, status: statusWordOf(node), proxy_addr: proxyAddress, admin_addr: adminAddress }
+  return { id, status: toApiStatus(node), proxy_addr: proxyAddress, admin_addr: adminAddress }
 }
 
 /** Maps a node's status to the API value, in which `reachable` is called `active`. */
-export function statusWordOf(node: ClusterNode): StatusWord {
-  const status = reportedStatus(node)
+export function toApiStatus(node: ClusterNode): ApiNodeStatus {
+  const status = getReportedStatus(node)
   return status === 'reachable' ? 'active' : status
 }
 

@@ -2,7 +2,7 @@ import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { afterEach, expect, test } from 'vitest'
 import { freePorts } from '../../../benchmarks/free-ports.ts'
-import { DatagramGate, DatagramSocket } from './datagram-socket.ts'
+import { DatagramRateLimiter, DatagramSocket } from './datagram-socket.ts'
 
 const sockets: Socket[] = []
 const ports: DatagramSocket[] = []
@@ -125,8 +125,8 @@ test('DatagramSocket: the bind error names the port that is in use', async () =>
 })
 
 test('DatagramRateLimiter: above the limit, allows only known addresses until the next second', () => {
-  const gate = new DatagramGate(3, () => ['10.0.0.1:8003'])
-  const allowed = (from: string, nowMs: number) => gate.admits(from, nowMs)
+  const gate = new DatagramRateLimiter(3, () => ['10.0.0.1:8003'])
+  const allowed = (from: string, nowMs: number) => gate.allow(from, nowMs)
   expect([1, 2, 3, 4].map(() => allowed('stranger', 0))).toEqual([true, true, true, false])
   expect(allowed('10.0.0.1:8003', 500)).toBe(true)
   expect(allowed('stranger', 999)).toBe(false)
@@ -135,12 +135,12 @@ test('DatagramRateLimiter: above the limit, allows only known addresses until th
 
 test('DatagramRateLimiter: fetches known addresses at most once per second, and only during a flood', () => {
   let asked = 0
-  const gate = new DatagramGate(1, () => {
+  const gate = new DatagramRateLimiter(1, () => {
     asked += 1
     return []
   })
-  gate.admits('a', 0)
+  gate.allow('a', 0)
   expect(asked).toBe(0)
-  for (let i = 0; i < 100; i++) gate.admits('a', 1)
+  for (let i = 0; i < 100; i++) gate.allow('a', 1)
   expect(asked).toBe(1)
 })

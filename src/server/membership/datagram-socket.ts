@@ -4,7 +4,7 @@ import { isIPv6 } from 'node:net'
 import { ListenError } from '../../net/socket/listen.ts'
 import { formatHostPort, type HostPort } from '../../std/host-port.ts'
 import { WindowCounter } from '../../std/window-counter.ts'
-import { isAnyAddress, parseNodeAddress, takesFamilyOf } from './node-address.ts'
+import { isWildcardAddress, parseNodeAddress, supportsIpFamily } from './node-address.ts'
 
 interface DatagramSocketHandler {
   packet(from: string, bytes: Buffer): void
@@ -22,7 +22,7 @@ type Family = 'udp4' | 'udp6'
 const CONNECTED_MAX = 256
 
 /** The connected sockets are closed once there has been no flood for this long. */
-const CALM_MS = 10_000
+const COOLDOWN_MS = 10_000
 
 /**
  * The UDP side of the gossip port. It keeps a flood from unknown senders from crowding out traffic
@@ -50,7 +50,7 @@ const CALM_MS = 10_000
  */
 export class DatagramSocket {
   private readonly handler: DatagramSocketHandler
-  private readonly gate: DatagramGate
+  private readonly limiter: DatagramRateLimiter
   private readonly connected = new Map<string, Socket>()
   private address: HostPort = { host: '', port: 0 }
   /** The shared sockets. Empty while a flood is being shed. */
@@ -58,12 +58,12 @@ export class DatagramSocket {
   private isShedding = false
   private isClosed = false
   private reopenTimer: NodeJS.Timeout | undefined
-  private calmTimer: NodeJS.Timeout | undefined
+  private cooldownTimer: NodeJS.Timeout | undefined
 
   /** Above `ratePerSecond` datagrams per second, only datagrams from known nodes are accepted. */
-  constructor(handler: DatagramSocketHandler, strangersPerSecond: number) {
+  constructor(handler: DatagramSocketHandler, ratePerSecond: number) {
     this.handler = handler
-    this.gate = new DatagramGate(strangersPerSecond, () => handler.nodeAddresses())
+    this.limiter = new DatagramRateLimiter(ratePerSecond, () => handler.nodeAddresses())
   }
 
   /** Binds the UDP port. Rejects with a ListenError on failure. */
@@ -72,8 +72,8 @@ export class DatagramSocket {
     try {
       this.shared = await this.bindShared()
     } catch (cause) {
-      const place = `${formatHostPort(address)} (UDP)`
-      throw new ListenError('listen', `gossip port: listen on ${place}: failed`, { cause })
+      const description = `${formatHostPort(address)} (UDP)`
+      throw new ListenError('listen', `gossip port: listen on ${description}: failed`, { cause })
     }
   }
 
@@ -90,30 +90,30 @@ export class DatagramSocket {
   async close(): Promise<void> {
     this.isClosed = true
     clearTimeout(this.reopenTimer)
-    clearTimeout(this.calmTimer)
+    clearTimeout(this.cooldownTimer)
     this.closeConnected()
     await this.closeShared()
   }
 
-  private received(bytes: Buffer, from: { address: string; port: number }): void {
+  private handleDatagram(bytes: Buffer, from: { address: string; port: number }): void {
     // An address with a zone is link-local, which no node advertises. Port 0 cannot be answered.
     if (from.address.includes('%') || from.port === 0) return
     const address = formatHostPort({ host: from.address, port: from.port })
-    if (this.gate.admits(address, performance.now())) return this.handler.packet(address, bytes)
+    if (this.limiter.allow(address, performance.now())) return this.handler.packet(address, bytes)
     this.handler.refused(from.address)
-    if (!this.isShedding) void this.shed()
+    if (!this.isShedding) void this.startShedding()
   }
 
   /** Switches to the connected sockets until the next rate limit window starts. */
-  private async shed(): Promise<void> {
-    const nodes = this.gate.known
+  private async startShedding(): Promise<void> {
+    const nodes = this.limiter.knownAddresses
     if (nodes.size > CONNECTED_MAX) return
     this.isShedding = true
-    clearTimeout(this.calmTimer)
+    clearTimeout(this.cooldownTimer)
     await this.connectAll(nodes)
     if (this.isClosed) return
     void this.closeShared()
-    this.reopenAfter(this.gate.window.endsMs - performance.now())
+    this.reopenAfter(this.limiter.window.endsMs - performance.now())
   }
 
   private reopenAfter(delayMs: number): void {
@@ -124,10 +124,10 @@ export class DatagramSocket {
     const shared = await this.bindShared().catch(() => undefined)
     if (this.isClosed) return shared?.forEach((socket) => void socket.close())
     // Another program may have taken the port in the meantime, so try again later.
-    if (shared === undefined) return this.reopenAfter(CALM_MS)
+    if (shared === undefined) return this.reopenAfter(COOLDOWN_MS)
     this.shared = shared
     this.isShedding = false
-    this.calmTimer = setTimeout(() => this.closeConnected(), CALM_MS)
+    this.cooldownTimer = setTimeout(() => this.closeConnected(), COOLDOWN_MS)
   }
 
   private async connectAll(nodes: ReadonlySet<string>): Promise<void> {
@@ -153,7 +153,7 @@ export class DatagramSocket {
 
   private async connect(address: string): Promise<void> {
     const { host, port } = parseNodeAddress(address)
-    if (!takesFamilyOf(this.address.host, host)) return
+    if (!supportsIpFamily(this.address.host, host)) return
     const socket = await this.bindSocket(familyOf(host)).catch(() => undefined)
     if (socket === undefined) return
     const failure = await new Promise<Error | undefined>((resolve) => {
@@ -191,9 +191,12 @@ export class DatagramSocket {
   private async bindSocket(type: Family): Promise<Socket> {
     const { host, port } = this.address
     const socket = createSocket({ type, reuseAddr: true, ipv6Only: type === 'udp6' })
-    socket.on('message', (bytes, from) => this.received(bytes, from))
+    socket.on('message', (bytes, from) => this.handleDatagram(bytes, from))
     try {
-      await once(socket.bind({ port, ...(!isAnyAddress(host) && { address: host }) }), 'listening')
+      await once(
+        socket.bind({ port, ...(!isWildcardAddress(host) && { address: host }) }),
+        'listening',
+      )
     } catch (error) {
       socket.close()
       throw error
@@ -213,26 +216,26 @@ function familyOf(host: string): Family {
  * Limits received datagrams per second. Below the limit every sender is allowed. Above it only
  * known addresses are allowed, so that a flood cannot drown out other nodes.
  */
-export class DatagramGate {
-  private readonly strangersPerSecond: number
-  private readonly knownAddresses: () => Iterable<string>
+export class DatagramRateLimiter {
+  private readonly ratePerSecond: number
+  private readonly getKnownAddresses: () => Iterable<string>
   readonly window = new WindowCounter()
-  private knownNow: ReadonlySet<string> | undefined
+  private cachedAddresses: ReadonlySet<string> | undefined
 
-  constructor(strangersPerSecond: number, knownAddresses: () => Iterable<string>) {
-    this.strangersPerSecond = strangersPerSecond
-    this.knownAddresses = knownAddresses
+  constructor(ratePerSecond: number, getKnownAddresses: () => Iterable<string>) {
+    this.ratePerSecond = ratePerSecond
+    this.getKnownAddresses = getKnownAddresses
   }
 
-  admits(from: string, nowMs: number): boolean {
+  allow(from: string, nowMs: number): boolean {
     const count = this.window.add(nowMs)
-    if (count === 1) this.knownNow = undefined
-    return count <= this.strangersPerSecond || this.known.has(from)
+    if (count === 1) this.cachedAddresses = undefined
+    return count <= this.ratePerSecond || this.knownAddresses.has(from)
   }
 
   /** The known addresses. They are fetched at most once per window, and only during a flood. */
-  get known(): ReadonlySet<string> {
-    this.knownNow ??= new Set(this.knownAddresses())
-    return this.knownNow
+  get knownAddresses(): ReadonlySet<string> {
+    this.cachedAddresses ??= new Set(this.getKnownAddresses())
+    return this.cachedAddresses
   }
 }

@@ -2,16 +2,16 @@ import { createServer as createTcpServer, Socket, type AddressInfo, type Server 
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls'
 import type { HostPort } from '../../std/host-port.ts'
 import type { KeyRing } from './key-ring.ts'
-import { replyBytes } from '../../net/http/local-reply.ts'
+import { serializeReply } from '../../net/http/local-reply.ts'
 import { GOSSIP_PORT_RESPONSE } from '../../net/http/port-routes.ts'
 import { adoptConnection, listen } from '../../net/socket/listen.ts'
-import { connectionBelow } from '../../net/socket/socket-below-tls.ts'
+import { getUnderlyingSocket } from '../../net/socket/underlying-socket.ts'
 import { errorCode } from '../../std/errors.ts'
 import { parseNodeAddress } from './node-address.ts'
 import { DatagramSocket } from './datagram-socket.ts'
-import { DatagramSeal } from './datagram-seal.ts'
+import { DatagramCipher } from './datagram-cipher.ts'
 import type { YoungGenerationGc } from '../../net/loop/young-generation-gc.ts'
-import { SocketDialer, type Dialled } from '../../net/socket/socket-dialer.ts'
+import { SocketDialer, type DialCallback } from '../../net/socket/socket-dialer.ts'
 import { Tarpit } from '../../net/limits/tarpit.ts'
 
 /** The first byte of a stream between nodes, which identifies the stream's purpose. */
@@ -60,11 +60,11 @@ const NO_HANDLER: GossipPortHandler = {
 }
 
 /** How many streams may be waiting for their first byte at once, and the timeout for that byte. */
-const UNDECLARED_MAX = 256
-const DECLARE_MS = 5_000
+const PENDING_STREAMS_MAX = 256
+const FIRST_BYTE_TIMEOUT_MS = 5_000
 
 /** Limits how many streams of unknown kind are tarpitted, to leave connections free for nodes. */
-const HELD_MAX = 256
+const TARPIT_MAX = 256
 
 /**
  * The amount of garbage charged per datagram. It is deliberately overestimated to keep collections
@@ -99,9 +99,9 @@ export class GossipPort {
   private handler: GossipPortHandler = NO_HANDLER
   private readonly keys: KeyRing | undefined
   private isClosed = false
-  private readonly seal: DatagramSeal | undefined
+  private readonly cipher: DatagramCipher | undefined
   private readonly server: Server
-  private readonly packets: DatagramSocket
+  private readonly datagramSocket: DatagramSocket
   private readonly dialer = new SocketDialer()
   /** Cancel functions for the dials in progress. */
   private readonly dials = new Map<symbol, () => void>()
@@ -109,35 +109,35 @@ export class GossipPort {
   private readonly limits: GossipPortLimits
   private readonly youngGc: YoungGenerationGc
   private readonly handOver: GossipPortOptions['handOver']
-  private readonly tarpit = new Tarpit(HELD_MAX)
-  private undeclared = 0
-  private syncs = 0
+  private readonly tarpit = new Tarpit(TARPIT_MAX)
+  private pendingStreamCount = 0
+  private syncCount = 0
   /**
    * The number of datagrams that failed authentication, were replays, or arrived while the port was
    * closed.
    */
-  foreignPackets = 0
+  rejectedPackets = 0
 
   constructor({ keys, limits, youngGc, handOver }: GossipPortOptions) {
     this.limits = limits
     this.handOver = handOver
     this.youngGc = youngGc
     this.keys = keys
-    this.seal = keys && new DatagramSeal(keys)
+    this.cipher = keys && new DatagramCipher(keys)
     const handler = {
-      packet: (from: string, bytes: Buffer) => this.received(from, bytes),
-      refused: (address: string) => this.refusedPacket(address),
+      packet: (from: string, bytes: Buffer) => this.handleDatagram(from, bytes),
+      refused: (address: string) => this.handleDroppedDatagram(address),
       nodeAddresses: () => this.handler.nodeAddresses(),
     }
-    this.packets = new DatagramSocket(handler, limits.maxStrangerPackets)
+    this.datagramSocket = new DatagramSocket(handler, limits.maxStrangerPackets)
     this.server = this.createServer()
     this.server.maxConnections = limits.maxConnections
-    this.server.on('drop', (dropped) => this.tooMany(dropped?.remoteAddress ?? ''))
+    this.server.on('drop', (dropped) => this.reportConnectionLimit(dropped?.remoteAddress ?? ''))
   }
 
   /** The number of encrypted datagrams rejected as replays. */
   get replayedPackets(): number {
-    return this.seal?.replays ?? 0
+    return this.cipher?.replays ?? 0
   }
 
   /** Sets the handler for datagrams and streams. Call this before `listen`. */
@@ -162,7 +162,7 @@ export class GossipPort {
     // Bind UDP to the address that the OS chose for TCP. At this point a hostname has been resolved
     // to one IP, and an empty host has become `::` if the machine has IPv6.
     const { address: host } = this.server.address() as AddressInfo
-    await this.packets.bind({ ...bound, host })
+    await this.datagramSocket.bind({ ...bound, host })
     return address.host === '' ? bound : { ...bound, host }
   }
 
@@ -176,11 +176,11 @@ export class GossipPort {
 
   /** Sends a datagram. Delivery is not guaranteed. */
   send(address: string, bytes: Uint8Array): void {
-    if (!this.isClosed) this.packets.send(address, this.seal?.seal(bytes) ?? bytes)
+    if (!this.isClosed) this.datagramSocket.send(address, this.cipher?.seal(bytes) ?? bytes)
   }
 
   /** Opens a stream to another node, and returns a function that cancels the dial. */
-  dial(address: string, kind: StreamKind, done: Dialled): () => void {
+  dial(address: string, kind: StreamKind, done: DialCallback): () => void {
     const dial = Symbol('dial')
     const cancel = this.dialer.dial(parseNodeAddress(address), {}, (outcome) => {
       this.dials.delete(dial)
@@ -189,7 +189,7 @@ export class GossipPort {
         outcome.destroy()
         return done(new Error('the gossip port of this node is closed'))
       }
-      const socket = this.keys === undefined ? outcome : this.secured(outcome, this.keys)
+      const socket = this.keys === undefined ? outcome : this.wrapInTls(outcome, this.keys)
       this.track(socket)
       socket.write(Uint8Array.of(kind))
       return done(socket)
@@ -205,7 +205,7 @@ export class GossipPort {
     for (const cancel of this.dials.values()) cancel()
     for (const socket of this.sockets) socket.destroy()
     await Promise.all([
-      this.packets.close(),
+      this.datagramSocket.close(),
       new Promise<void>((resolve) => this.server.close(() => resolve())),
     ])
   }
@@ -217,21 +217,21 @@ export class GossipPort {
         this.isClosed ? socket.destroy() : handOver(socket),
       )
     }
-    if (keys === undefined) return createTcpServer((socket) => this.accepted(socket))
+    if (keys === undefined) return createTcpServer((socket) => this.handleConnection(socket))
     const options = {
       ...PSK_OPTIONS,
-      handshakeTimeout: DECLARE_MS,
+      handshakeTimeout: FIRST_BYTE_TIMEOUT_MS,
       pskCallback: (_socket: unknown, identity: string) =>
         keys.find(Buffer.from(identity, 'hex'))?.streamKey ?? null,
     }
-    const server = createTlsServer(options, (socket) => this.accepted(socket))
+    const server = createTlsServer(options, (socket) => this.handleConnection(socket))
     return server.on('tlsClientError', (error, socket) => {
       if (errorCode(error) !== 'ERR_SSL_HTTP_REQUEST') return
-      connectionBelow(socket)?.write(replyBytes(GOSSIP_PORT_RESPONSE))
+      getUnderlyingSocket(socket)?.write(serializeReply(GOSSIP_PORT_RESPONSE))
     })
   }
 
-  private secured(socket: Socket, { current: { id, streamKey } }: KeyRing): Socket {
+  private wrapInTls(socket: Socket, { current: { id, streamKey } }: KeyRing): Socket {
     return connectTls({
       ...PSK_OPTIONS,
       socket,
@@ -243,25 +243,25 @@ export class GossipPort {
   }
 
   /** Waits for the stream's first byte, which identifies its kind. */
-  private accepted(socket: Socket): void {
+  private handleConnection(socket: Socket): void {
     if (this.isClosed) return void socket.destroy()
     this.track(socket)
-    if (this.undeclared >= UNDECLARED_MAX) return this.refuse(socket)
-    this.undeclared += 1
-    const timer = setTimeout(() => socket.destroy(), DECLARE_MS)
-    const declared = (): void => {
-      this.undeclared -= 1
+    if (this.pendingStreamCount >= PENDING_STREAMS_MAX) return this.refuse(socket)
+    this.pendingStreamCount += 1
+    const timer = setTimeout(() => socket.destroy(), FIRST_BYTE_TIMEOUT_MS)
+    const clearPending = (): void => {
+      this.pendingStreamCount -= 1
       clearTimeout(timer)
-      socket.off('close', declared)
+      socket.off('close', clearPending)
     }
-    socket.once('close', declared)
+    socket.once('close', clearPending)
     socket.once('data', (chunk: Buffer) => {
-      declared()
+      clearPending()
       socket.pause()
       if (chunk.length > 1) socket.unshift(chunk.subarray(1))
-      const kind = Object.values(StreamKind).find((known) => known === chunk[0])
+      const kind = Object.values(StreamKind).find((value) => value === chunk[0])
       if (kind === undefined) this.refuseUnknown(socket, chunk)
-      else this.begin(kind, socket)
+      else this.dispatchStream(kind, socket)
     })
   }
 
@@ -271,26 +271,26 @@ export class GossipPort {
    */
   private refuseUnknown(socket: Socket, chunk: Buffer): void {
     if (HTTP_METHOD.test(chunk.toString('latin1', 0, HTTP_METHOD_BYTES))) {
-      socket.write(replyBytes(GOSSIP_PORT_RESPONSE))
+      socket.write(serializeReply(GOSSIP_PORT_RESPONSE))
     }
-    this.tarpit.hold(socket, DECLARE_MS)
+    this.tarpit.hold(socket, FIRST_BYTE_TIMEOUT_MS)
   }
 
-  private begin(kind: StreamKind, socket: Socket): void {
+  private dispatchStream(kind: StreamKind, socket: Socket): void {
     if (kind === StreamKind.sync) {
-      if (this.syncs >= SYNCS_MAX) return this.refuse(socket)
-      this.syncs += 1
-      socket.once('close', () => (this.syncs -= 1))
+      if (this.syncCount >= SYNCS_MAX) return this.refuse(socket)
+      this.syncCount += 1
+      socket.once('close', () => (this.syncCount -= 1))
     }
     this.handler.stream(kind, socket)
   }
 
   private refuse(socket: Socket): void {
-    this.tooMany(socket.remoteAddress ?? '')
+    this.reportConnectionLimit(socket.remoteAddress ?? '')
     socket.destroy()
   }
 
-  private tooMany(address: string): void {
+  private reportConnectionLimit(address: string): void {
     this.limits.exceeded('max_connections', address)
   }
 
@@ -300,19 +300,19 @@ export class GossipPort {
     socket.once('close', () => this.sockets.delete(socket))
   }
 
-  private received(from: string, bytes: Buffer): void {
+  private handleDatagram(from: string, bytes: Buffer): void {
     this.youngGc.add(DATAGRAM_GARBAGE_BYTES)
-    const packet = this.opened(bytes)
-    if (packet === undefined) this.foreignPackets += 1
+    const packet = this.decrypt(bytes)
+    if (packet === undefined) this.rejectedPackets += 1
     else this.handler.packet(from, packet)
   }
 
-  private opened(bytes: Buffer): Buffer | undefined {
+  private decrypt(bytes: Buffer): Buffer | undefined {
     if (this.isClosed) return undefined
-    return this.seal === undefined ? bytes : this.seal.open(bytes)
+    return this.cipher === undefined ? bytes : this.cipher.open(bytes)
   }
 
-  private refusedPacket(address: string): void {
+  private handleDroppedDatagram(address: string): void {
     this.youngGc.add(DATAGRAM_GARBAGE_BYTES)
     this.limits.exceeded('max_stranger_packets', address)
   }

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { isIPv6 } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { parseHostPort, type HostPort } from '../../std/host-port.ts'
-import { ipBytes, ipText } from '../../std/ip-address.ts'
+import { parseIp, formatIp } from '../../std/ip-address.ts'
 
 /** Queries the operating system about the machine's network configuration. */
 export interface HostNetwork {
@@ -13,7 +13,7 @@ export interface HostNetwork {
   /** Resolves a hostname to its IP addresses. Rejects if it cannot be resolved. */
   resolve(host: string): Promise<readonly string[]>
   /** Returns the source address used to reach `target`, or undefined if there is no route. */
-  sourceFor(target: string): Promise<string | undefined>
+  findSourceAddress(target: string): Promise<string | undefined>
 }
 
 /** Any port would do, because routes do not depend on it. */
@@ -21,10 +21,12 @@ const DISCARD_PORT = 9
 
 export const SYSTEM_NETWORK: HostNetwork = {
   interfaces: () =>
-    Object.values(networkInterfaces()).flatMap((found = []) => found.map(({ address }) => address)),
-  resolve: addressesOf,
+    Object.values(networkInterfaces()).flatMap((entries = []) =>
+      entries.map(({ address }) => address),
+    ),
+  resolve: resolveHost,
   // Connecting a UDP socket makes the OS choose a route without sending anything.
-  async sourceFor(target) {
+  async findSourceAddress(target) {
     const socket = createSocket(isIPv6(target) ? 'udp6' : 'udp4')
     try {
       socket.connect(DISCARD_PORT, target)
@@ -47,17 +49,17 @@ export async function resolveJoinAddress(
   defaultPort: number,
 ): Promise<HostPort[]> {
   const { host, port } = parseHostPort(joinAddress) ?? { host: joinAddress, port: defaultPort }
-  return (await addressesOf(host)).map((address) => ({ host: address, port }))
+  return (await resolveHost(host)).map((address) => ({ host: address, port }))
 }
 
 /**
  * Resolves a hostname or IP literal to IP addresses. They are normalized to the format that the OS
  * uses for datagram senders, so that the two can be compared as strings.
  */
-export async function addressesOf(host: string): Promise<string[]> {
-  const bytes = ipBytes(host.replace(/^\[(.*)\]$/, '$1'))
-  if (bytes !== undefined) return [ipText(bytes)]
-  const found = await lookup(host, { all: true })
+export async function resolveHost(host: string): Promise<string[]> {
+  const bytes = parseIp(host.replace(/^\[(.*)\]$/, '$1'))
+  if (bytes !== undefined) return [formatIp(bytes)]
+  const results = await lookup(host, { all: true })
   // An address with a zone (`%eth0`) means nothing to another machine.
-  return found.map(({ address }) => address).filter((address) => ipBytes(address) !== undefined)
+  return results.map(({ address }) => address).filter((address) => parseIp(address) !== undefined)
 }

@@ -2,7 +2,7 @@ import type { MembershipEvent } from '../../gossip/events.ts'
 import type { Logger } from '../../log/logger.ts'
 import { RepeatFilter } from '../../std/repeat-filter.ts'
 
-type RivalEvent = Extract<MembershipEvent, { readonly type: 'rival' }>
+type IdConflictEvent = Extract<MembershipEvent, { readonly type: 'rival' }>
 
 /** The same outcome for the same address is logged at most this often. */
 const LOG_INTERVAL_MS = 60_000
@@ -13,41 +13,41 @@ const LOG_LINES = {
   waits: ['error', 'node id is taken: waiting until the node that has it is gone'],
   keeps: ['warn', 'another node uses the id of this node, which keeps it'],
   yields: ['error', 'node id belongs to an older node: leaving'],
-} as const satisfies Record<RivalEvent['outcome'], readonly ['error' | 'warn', string]>
+} as const satisfies Record<IdConflictEvent['outcome'], readonly ['error' | 'warn', string]>
 
 /** Logs node ID conflicts, and signals when the local node has to give up its ID. */
 export class IdConflicts {
   /** Resolves when the local node has left the cluster because an older node has the same ID. */
   readonly displaced: Promise<Error>
   /** The local gossip address, used in messages. Set when gossip starts. */
-  ownAddress = ''
+  localAddress = ''
   private readonly nodeId: string
   private readonly logger: Logger
-  private readonly repeats = new RepeatFilter(LOG_INTERVAL_MS, CONFLICTS_MAX)
-  private displace = (_error: Error): void => {}
+  private readonly repeatFilter = new RepeatFilter(LOG_INTERVAL_MS, CONFLICTS_MAX)
+  private resolveDisplaced = (_error: Error): void => {}
 
   constructor(nodeId: string, logger: Logger) {
     this.nodeId = nodeId
     this.logger = logger
     this.displaced = new Promise((resolve) => {
-      this.displace = resolve
+      this.resolveDisplaced = resolve
     })
   }
 
-  report({ address, outcome }: RivalEvent): void {
-    if (this.repeats.isNew(`${outcome} ${address}`, performance.now())) {
+  report({ address, outcome }: IdConflictEvent): void {
+    if (this.repeatFilter.isNew(`${outcome} ${address}`, performance.now())) {
       const [level, message] = LOG_LINES[outcome]
-      const { nodeId, ownAddress } = this
-      this.logger[level](message, { 'node-id': nodeId, address: ownAddress, other: address })
+      const { nodeId, localAddress } = this
+      this.logger[level](message, { 'node-id': nodeId, address: localAddress, other: address })
     }
-    if (outcome === 'yields') this.displace(new Error(this.describe(address)))
+    if (outcome === 'yields') this.resolveDisplaced(new Error(this.describe(address)))
   }
 
   /** Formats the conflict error. `holder` is the other node's address, or '' if unknown. */
   describe(holder: string): string {
     const other = holder === '' ? 'another node' : `the node at ${holder}`
     return (
-      `cluster: node id "${this.nodeId}" of this node at ${this.ownAddress} belongs to ` +
+      `cluster: node id "${this.nodeId}" of this node at ${this.localAddress} belongs to ` +
       `${other}; give each node an id of its own (cluster.node_id, cluster.node_id_prefix)`
     )
   }

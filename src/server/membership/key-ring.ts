@@ -32,7 +32,7 @@ export class KeyRing {
   private readonly byId: ReadonlyMap<string, ClusterKey>
 
   /** Builds the key ring from the configuration. Returns undefined if no secret is set. */
-  static configured(config: ClusterConfig): KeyRing | undefined {
+  static fromConfig(config: ClusterConfig): KeyRing | undefined {
     const [current, ...previous] = clusterSecrets(config)
     return current === undefined ? undefined : new KeyRing([current, ...previous])
   }
@@ -60,8 +60,8 @@ export function clusterSecrets({ secret, previousSecrets }: ClusterConfig): stri
  * independent.
  */
 function deriveKey(secret: string): ClusterKey {
-  const derive = (use: string, byteLength: number): Buffer =>
-    Buffer.from(hkdfSync('sha256', secret, 'piko cluster secret', use, byteLength))
+  const derive = (info: string, byteLength: number): Buffer =>
+    Buffer.from(hkdfSync('sha256', secret, 'piko cluster secret', info, byteLength))
   return {
     id: derive('key id', ID_BYTES),
     packetKey: derive('gossip packets', KEY_BYTES),

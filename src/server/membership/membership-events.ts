@@ -18,13 +18,13 @@ export interface MembershipEventsOptions {
   readonly table: ClusterTable
   readonly logger: Pick<Logger, 'info' | 'debug'>
   /** Called when an endpoint has gained an upstream on a peer. */
-  readonly appeared: (routeKey: RouteKey) => void
+  readonly onEndpointAvailable: (routeKey: RouteKey) => void
   /** Called when listeners on a peer have claimed or released a hostname. */
-  readonly hostClaimed: (host: string) => void
+  readonly onHostClaimChanged: (host: string) => void
   /** Called when a peer has opened its ports or is reachable again. */
-  readonly opened: () => void
+  readonly onPeerReady: () => void
   /** Called when requests can no longer be relayed to a peer. */
-  readonly gone: (nodeId: string) => void
+  readonly onPeerGone: (nodeId: string) => void
 }
 
 /** A changed gossip key and its new value, which is '' if the key was deleted. */
@@ -43,31 +43,31 @@ export class MembershipEvents {
   }
 
   apply(event: PeerEvent, nowMs: number): void {
-    const { table, logger, opened, gone } = this.options
+    const { table, logger, onPeerReady, onPeerGone } = this.options
     if (event.type !== 'upserted' && event.type !== 'deleted') {
       logger.info(`node ${event.type}`, { 'node-id': event.id })
     }
     switch (event.type) {
       case 'joined':
-        return table.joined(event.id, event.address, nowMs)
+        return table.addNode(event.id, event.address, nowMs)
       case 'reachable':
-        table.reachable(event.id)
-        return opened()
+        table.markReachable(event.id)
+        return onPeerReady()
       case 'unreachable':
-        table.unreachable(event.id, nowMs)
-        return gone(event.id)
+        table.markUnreachable(event.id, nowMs)
+        return onPeerGone(event.id)
       case 'left':
         // Do not call `onPeerGone`: a node that has left still finishes the requests already
         // relayed to it.
-        return table.left(event.id, nowMs)
+        return table.markLeft(event.id, nowMs)
       case 'expired':
-        table.expired(event.id, nowMs)
-        return gone(event.id)
+        table.removeNode(event.id, nowMs)
+        return onPeerGone(event.id)
       case 'upserted':
-        table.upserted(event.id, event.key, event.value, nowMs)
+        table.upsertKey(event.id, event.key, event.value, nowMs)
         return this.notify(event)
       case 'deleted':
-        table.deleted(event.id, event.key, nowMs)
+        table.deleteKey(event.id, event.key, nowMs)
         return this.notify({ id: event.id, key: event.key, value: '' })
       default:
         return unreachable(event)
@@ -76,24 +76,28 @@ export class MembershipEvents {
 
   /** Logs a changed key and invokes the matching callback. */
   private notify({ id, key, value }: KeyChange): void {
-    const { logger, appeared, opened, hostClaimed } = this.options
+    const { logger, onEndpointAvailable, onPeerReady, onHostClaimChanged } = this.options
     const parsed = parseNodeKey(key)
     if (parsed.kind === 'listener') {
       const { routeKey, listenerId } = parsed
-      const about = { 'node-id': id, 'endpoint-id': routeKey, 'listener-id': listenerId }
-      return logger.debug('listener changed', { ...about, traits: value || 'gone' })
+      const logFields = { 'node-id': id, 'endpoint-id': routeKey, 'listener-id': listenerId }
+      return logger.debug('listener changed', { ...logFields, traits: value || 'gone' })
     }
     if (parsed.kind !== 'endpoint') {
       const isAddress = parsed.kind === 'proxy-address' || parsed.kind === 'admin-address'
       const message = isAddress ? 'node advertised an address' : 'node metadata changed'
       logger.debug(message, { 'node-id': id, key, value })
-      if (parsed.kind === 'proxy-address') opened()
-      if (parsed.kind === 'host') hostClaimed(parsed.host)
+      if (parsed.kind === 'proxy-address') onPeerReady()
+      if (parsed.kind === 'host') onHostClaimChanged(parsed.host)
       if (parsed.kind === 'leaving') logger.info('node is leaving', { 'node-id': id })
       return
     }
-    const about = { 'node-id': id, 'endpoint-id': parsed.routeKey, upstreams: parseCount(value) }
-    logger.debug('endpoint changed', about)
-    if (about.upstreams > 0) appeared(parsed.routeKey)
+    const logFields = {
+      'node-id': id,
+      'endpoint-id': parsed.routeKey,
+      upstreams: parseCount(value),
+    }
+    logger.debug('endpoint changed', logFields)
+    if (logFields.upstreams > 0) onEndpointAvailable(parsed.routeKey)
   }
 }

@@ -1,6 +1,6 @@
 import { Socket } from 'node:net'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { OWN_NODE_FEATURES } from '../../protocol/features.ts'
+import { LOCAL_NODE_FEATURES } from '../../protocol/features.ts'
 import { GOSSIPED_FEATURES } from '../../protocol/node-announcement.ts'
 import { ClusterTable } from '../../cluster/cluster-table.ts'
 import { parseFeatures, PROXY_ADDRESS_KEY } from '../../cluster/node.ts'
@@ -8,7 +8,7 @@ import { asRouteKey } from '../../cluster/route-key.ts'
 import { loadConfig } from '../../config/read/load-config.ts'
 import { VALUE_BYTES_MAX } from '../../gossip/config.ts'
 import { RecordingLogger } from '../../../test/support/recording-logger.ts'
-import type { Dialled } from '../../net/socket/socket-dialer.ts'
+import type { DialCallback } from '../../net/socket/socket-dialer.ts'
 import { serverConfig } from '../settings.ts'
 import { ClusterStatus } from './cluster-status.ts'
 import { Membership } from './membership.ts'
@@ -65,7 +65,7 @@ class Network {
     })
   }
 
-  dial(from: string, to: string, done: Dialled): () => void {
+  dial(from: string, to: string, done: DialCallback): () => void {
     const dial = setImmediate(() => {
       const member = this.members.get(to)
       const isBlocked = this.isolated.has(to) && !this.passesStreams
@@ -74,7 +74,7 @@ class Network {
       }
       const [asking, asked] = MemorySocket.pair()
       done(asking)
-      return member.membership.syncAsked(asked)
+      return member.membership.acceptSync(asked)
     })
     return () => clearImmediate(dial)
   }
@@ -104,10 +104,10 @@ class Member {
       },
       table: this.table,
       logger: this.logger,
-      appeared: (endpointId) => this.appeared.push(endpointId),
-      hostClaimed: () => {},
-      opened: () => (this.opened += 1),
-      gone: (nodeId) => this.gone.push(nodeId),
+      onEndpointAvailable: (endpointId) => this.appeared.push(endpointId),
+      onHostClaimChanged: () => {},
+      onPeerReady: () => (this.opened += 1),
+      onPeerGone: (nodeId) => this.gone.push(nodeId),
     })
     const place = { host, port: 8003 }
     this.membership.start({ bound: place, advertised: place })
@@ -230,18 +230,18 @@ test("Membership: peers learn a node's features before any of its endpoints", as
   first.membership.advertiseEndpoint(asRouteKey('shop'), 1)
   await vi.advanceTimersByTimeAsync(1_000)
   const node = second.table.node('n1')
-  expect([node?.relayVersion, [...(node?.features ?? [])]]).toEqual([1, OWN_NODE_FEATURES])
+  expect([node?.relayVersion, [...(node?.features ?? [])]]).toEqual([1, LOCAL_NODE_FEATURES])
 })
 
 test('Membership: a node gossips all its features within the value size limit', () => {
   const values = GOSSIPED_FEATURES.map(([, value]) => value).toReversed()
-  expect(values.flatMap((value) => [...parseFeatures(value)])).toEqual(OWN_NODE_FEATURES)
+  expect(values.flatMap((value) => [...parseFeatures(value)])).toEqual(LOCAL_NODE_FEATURES)
   for (const value of values) expect(value.length).toBeLessThanOrEqual(VALUE_BYTES_MAX)
 })
 
 test('Membership: a node that shuts down is first marked as leaving, then as left', async () => {
   const { first, second } = await twoMembers()
-  first.membership.tellLeaving()
+  first.membership.announceDraining()
   await vi.advanceTimersByTimeAsync(1_000)
   expect(second.table.node('n1')?.isLeaving).toBe(true)
   expect(second.logger.messages).toContain('node is leaving')
@@ -319,7 +319,7 @@ test('Membership: no node is isolated if UDP fails across the whole cluster', as
 
 test('Membership: a node that is killed after announcing its shutdown is reported as left', async () => {
   const { network, first, second } = await twoMembers()
-  first.membership.tellLeaving()
+  first.membership.announceDraining()
   await vi.advanceTimersByTimeAsync(1_000)
   network.cut.add(first.address)
   await vi.advanceTimersByTimeAsync(15_000)
@@ -335,12 +335,12 @@ test('Membership: leaving is a no-op for a node that failed to start', () => {
     port: { send: () => {}, dial: () => () => {} },
     table,
     logger: new RecordingLogger(),
-    appeared: () => {},
-    hostClaimed: () => {},
-    opened: () => {},
-    gone: () => {},
+    onEndpointAvailable: () => {},
+    onHostClaimChanged: () => {},
+    onPeerReady: () => {},
+    onPeerGone: () => {},
   })
-  membership.tellLeaving()
+  membership.announceDraining()
   expect([table.localNode.isLeaving, membership.core]).toEqual([false, undefined])
   expect([...membership.peerAddresses()]).toEqual([])
 })

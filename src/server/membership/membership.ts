@@ -6,7 +6,7 @@ import type { RouteKey } from '../../cluster/route-key.ts'
 import { DEFAULT_GOSSIP } from '../../gossip/config.ts'
 import type { MembershipEvent } from '../../gossip/events.ts'
 import { Gossiper, type GossipHost } from '../../gossip/gossiper.ts'
-import { readSurvey, surveyAsk, type Survey } from '../../gossip/survey.ts'
+import { parseProbeResponse, buildProbeRequest, type ProbeResponse } from '../../gossip/probe.ts'
 import type { Logger } from '../../log/logger.ts'
 import { assert } from '../../std/assert.ts'
 import { errorCode } from '../../std/errors.ts'
@@ -15,8 +15,8 @@ import { SYSTEM_TIMERS } from '../../net/loop/timers.ts'
 import { RELAY_VERSION } from '../relay/preamble.ts'
 import type { Fault } from '../problems/problem-list.ts'
 import { ClusterJoin } from './cluster-join.ts'
-import { SEAL_BYTES } from './datagram-seal.ts'
-import { Isolation } from './isolation.ts'
+import { ENCRYPTION_OVERHEAD_BYTES } from './datagram-cipher.ts'
+import { IsolationDetector } from './isolation-detector.ts'
 import { StreamKind, type GossipPort } from './gossip-port.ts'
 import { IdConflicts } from './id-conflicts.ts'
 import {
@@ -24,22 +24,25 @@ import {
   type MembershipEventsOptions,
   type PeerEvent,
 } from './membership-events.ts'
-import { NodeVisits } from './node-visits.ts'
-import type { GossipPlace } from './own-addresses.ts'
+import { InitialSync } from './initial-sync.ts'
+import type { GossipAddresses } from './local-addresses.ts'
 import type { ClusterConfig } from './settings.ts'
-import { SyncTally, runSync } from './sync-stream.ts'
+import { SyncCounters, runSync } from './sync-stream.ts'
 
-const UNINFORMED: Fault = {
+const UNSYNCED_FAULT: Fault = {
   code: 'uninformed',
-  text: "the node is serving without having synced the cluster's records, so it may accept " +
+  text:
+    "the node is serving without having synced the cluster's records, so it may accept " +
     'revoked tokens',
-  remedy: 'make every address in cluster.join reachable, or remove it; the log lists those that do ' +
+  remedy:
+    'make every address in cluster.join reachable, or remove it; the log lists those that do ' +
     'not respond',
 }
 
-const ISOLATED: Fault = {
+const ISOLATED_FAULT: Fault = {
   code: 'isolated',
-  text: 'the node is not ready because other nodes are alive but no UDP datagrams reach its ' +
+  text:
+    'the node is not ready because other nodes are alive but no UDP datagrams reach its ' +
     'gossip port',
   remedy: 'allow UDP traffic to the gossip port between the nodes',
 }
@@ -65,12 +68,12 @@ export type Announcer = Pick<
 
 /** How many peers should acknowledge a leave notice, and how long to wait for them. */
 const LEAVE_ACKS = 3
-const LEAVE_MS = 1_000
+const LEAVE_TIMEOUT_MS = 1_000
 /** An address that does not answer a probe within this timeout is reported as `silent`. */
-const SURVEY_MS = 5_000
+const PROBE_TIMEOUT_MS = 5_000
 
 /** The components created by `start`, once the local address is known. */
-interface Started {
+interface RunningComponents {
   readonly gossiper: Gossiper
   readonly join: ClusterJoin
 }
@@ -84,12 +87,12 @@ interface Started {
  * sees the other as unreachable and keeps serving with its own nodes.
  */
 export class Membership implements GossipHost {
-  readonly syncs = new SyncTally()
+  readonly syncs = new SyncCounters()
   private readonly options: MembershipOptions
   private readonly idConflicts: IdConflicts
   private readonly events: MembershipEvents
-  private readonly isolation = new Isolation()
-  private started: Started | undefined
+  private readonly isolation = new IsolationDetector()
+  private components: RunningComponents | undefined
   private timer: NodeJS.Timeout | undefined
   private checkLeaveAcks: (() => void) | undefined
 
@@ -106,7 +109,7 @@ export class Membership implements GossipHost {
 
   /** The gossip core, or undefined before `start`. */
   get core(): Gossiper | undefined {
-    return this.started?.gossiper
+    return this.components?.gossiper
   }
 
   /**
@@ -118,40 +121,43 @@ export class Membership implements GossipHost {
 
   /** Whether this node started serving without the cluster's state and has not caught up yet. */
   get isUnsynced(): boolean {
-    return this.started?.join.isUnsynced === true
+    return this.components?.join.isUnsynced === true
   }
 
   faults(): readonly Fault[] {
-    return [...(this.isUnsynced ? [UNINFORMED] : []), ...(this.isIsolated ? [ISOLATED] : [])]
+    return [
+      ...(this.isUnsynced ? [UNSYNCED_FAULT] : []),
+      ...(this.isIsolated ? [ISOLATED_FAULT] : []),
+    ]
   }
 
   /** Whether there may be nodes in the cluster that this node has never heard from. */
   get mayMissNodes(): boolean {
-    return this.isIsolated || this.started?.join.mayMissNodes === true
+    return this.isIsolated || this.components?.join.mayMissNodes === true
   }
 
   /** Starts gossiping. Join addresses without a port default to the advertised port. */
-  start(place: GossipPlace): void {
+  start(gossipAddresses: GossipAddresses): void {
     const { config, table, logger } = this.options
-    const address = formatHostPort(place.advertised)
-    table.settle(address)
-    this.idConflicts.ownAddress = address
+    const address = formatHostPort(gossipAddresses.advertised)
+    table.setLocalAddress(address)
+    this.idConflicts.localAddress = address
     const gossiper = this.createGossiper(address)
-    const visits = this.createVisits(gossiper)
+    const initialSync = this.createInitialSync(gossiper)
     const join = new ClusterJoin({
       config,
       needsRecords: config.waitForSilent && (this.options.needsRecords?.() ?? config.secret.isSet),
-      place,
-      visit: async (visited) => visits.visit(visited),
+      addresses: gossipAddresses,
+      syncFrom: async (target) => initialSync.syncFrom(target),
       contact: (addresses, nowMs) => gossiper.contact(addresses, nowMs),
-      idTaken: () => {
+      getIdConflict: () => {
         const holder = gossiper.idHolder
         return holder === undefined ? undefined : this.idConflicts.describe(holder)
       },
       timers: SYSTEM_TIMERS,
       logger,
     })
-    this.started = { gossiper, join }
+    this.components = { gossiper, join }
     // Publish these before any endpoint: other nodes need them to relay requests to this node.
     this.advertise(RELAY_VERSION_KEY, String(RELAY_VERSION))
     for (const [key, value] of GOSSIPED_FEATURES) this.advertise(key, value)
@@ -164,18 +170,18 @@ export class Membership implements GossipHost {
     if (this.options.config.join.length === 0) return join.cancel()
     await join.wait()
     // If no other node has responded, claim the node ID without confirmation.
-    gossiper.beginAlone()
+    gossiper.bootstrap()
   }
 
   /** Sets one of this node's keys in both the local routing table and gossip. */
   advertise(key: string, value: string): void {
-    this.options.table.upserted(this.options.nodeId, key, value, performance.now())
+    this.options.table.upsertKey(this.options.nodeId, key, value, performance.now())
     this.running.gossiper.upsertLocal(key, value)
   }
 
   /** Removes one of this node's keys. */
   withdraw(key: string): void {
-    this.options.table.deleted(this.options.nodeId, key, performance.now())
+    this.options.table.deleteKey(this.options.nodeId, key, performance.now())
     this.running.gossiper.deleteLocal(key)
   }
 
@@ -184,7 +190,7 @@ export class Membership implements GossipHost {
     const { nodeId, table, logger } = this.options
     const key = endpointKey(routeKey)
     if (upstreamCount === 0) return this.withdraw(key)
-    table.upserted(nodeId, key, String(upstreamCount), performance.now())
+    table.upsertKey(nodeId, key, String(upstreamCount), performance.now())
     const isAdvertised = this.running.gossiper.upsertLocal(key, String(upstreamCount))
     if (!isAdvertised) logger.error('too many endpoints to advertise', { 'endpoint-id': routeKey })
   }
@@ -198,13 +204,13 @@ export class Membership implements GossipHost {
   }
 
   /** Advertises that this node is draining and accepts no new upstreams. */
-  tellLeaving(): void {
+  announceDraining(): void {
     // A node that failed to start has published nothing, so it has nothing to announce.
-    if (this.started !== undefined) this.advertise(LEAVING_KEY, 'true')
+    if (this.components !== undefined) this.advertise(LEAVING_KEY, 'true')
   }
 
   /** Reverts `announceDraining`. */
-  tellStaying(): void {
+  announceServing(): void {
     this.advertise(LEAVING_KEY, 'false')
   }
 
@@ -214,8 +220,8 @@ export class Membership implements GossipHost {
     join.cancel()
     const peers = [...this.options.table.nodes()].filter(({ status }) => status === 'reachable')
     gossiper.leave(performance.now())
-    const enough = Math.min(LEAVE_ACKS, peers.length - 1)
-    if (enough > 0) await this.awaitLeaveAcks(enough)
+    const requiredAcks = Math.min(LEAVE_ACKS, peers.length - 1)
+    if (requiredAcks > 0) await this.awaitLeaveAcks(requiredAcks)
     clearTimeout(this.timer)
   }
 
@@ -230,7 +236,7 @@ export class Membership implements GossipHost {
   }
 
   /** Serves a gossip sync that a peer has opened. */
-  syncAsked(socket: Socket): void {
+  acceptSync(socket: Socket): void {
     this.runSync(socket)
   }
 
@@ -248,7 +254,7 @@ export class Membership implements GossipHost {
   }
 
   resolve(joinAddress: string): void {
-    this.running.join.lookUp(joinAddress)
+    this.running.join.resolveAndContact(joinAddress)
   }
 
   event(event: MembershipEvent): void {
@@ -263,17 +269,17 @@ export class Membership implements GossipHost {
         this.options.logger.info('join address leads back to this node', {
           address: event.address,
         })
-        return this.started?.join.cameBack(event.address)
+        return this.components?.join.recordLoopback(event.address)
       default:
         this.events.apply(event, performance.now())
         this.options.changed?.(event)
-        if (event.type === 'joined') this.started?.join.met(event.address)
+        if (event.type === 'joined') this.components?.join.recordPeer(event.address)
     }
   }
 
-  private get running(): Started {
-    assert(this.started !== undefined, 'membership must be started first')
-    return this.started
+  private get running(): RunningComponents {
+    assert(this.components !== undefined, 'membership must be started first')
+    return this.components
   }
 
   private createGossiper(address: string): Gossiper {
@@ -288,7 +294,7 @@ export class Membership implements GossipHost {
           join: config.join,
           intervalMs: config.gossip.intervalMs,
           packetBytesMax: config.gossip.maxPacketSize,
-          packetOverheadBytes: SEAL_BYTES,
+          packetOverheadBytes: ENCRYPTION_OVERHEAD_BYTES,
         },
         random: secureRandom,
         host: this,
@@ -297,16 +303,16 @@ export class Membership implements GossipHost {
     )
   }
 
-  private createVisits({ cluster }: Gossiper): NodeVisits {
+  private createInitialSync({ cluster }: Gossiper): InitialSync {
     const { table, catchUp } = this.options
-    return new NodeVisits({
+    return new InitialSync({
       cluster,
       table,
-      survey: async (address) => this.survey(address),
+      probe: async (address) => this.probeNode(address),
       catchUp:
         catchUp &&
         (async (nodeId) => {
-          if (this.running.join.isVisiting) await catchUp(nodeId)
+          if (this.running.join.isSyncing) await catchUp(nodeId)
         }),
       sleep: async (delayMs) => SYSTEM_TIMERS.wait(delayMs),
     })
@@ -315,7 +321,7 @@ export class Membership implements GossipHost {
   /**
    * Probes an address over TCP for the node's identity and the nodes that it knows. Never rejects.
    */
-  private async survey(address: string): Promise<Survey | 'refused' | 'silent'> {
+  private async probeNode(address: string): Promise<ProbeResponse | 'refused' | 'silent'> {
     return new Promise((resolve) => {
       const cancel = this.options.port.dial(address, StreamKind.sync, (outcome) => {
         if (!(outcome instanceof Socket)) {
@@ -323,27 +329,27 @@ export class Membership implements GossipHost {
         }
         outcome.once('close', () => resolve('silent'))
         return runSync(outcome, {
-          first: surveyAsk(),
+          firstMessage: buildProbeRequest(),
           bytesMax: DEFAULT_GOSSIP.syncBytesMax,
-          tally: this.syncs,
+          counters: this.syncs,
           receive: (message): undefined => {
-            resolve(readSurvey(message) ?? 'silent')
+            resolve(parseProbeResponse(message) ?? 'silent')
           },
         })
       })
-      const giveUp = (): void => {
+      const onTimeout = (): void => {
         cancel()
         resolve('silent')
       }
-      setTimeout(giveUp, SURVEY_MS).unref()
+      setTimeout(onTimeout, PROBE_TIMEOUT_MS).unref()
     })
   }
 
-  private runSync(socket: Socket, first?: Uint8Array): void {
+  private runSync(socket: Socket, firstMessage?: Uint8Array): void {
     runSync(socket, {
-      first,
+      firstMessage,
       bytesMax: DEFAULT_GOSSIP.syncBytesMax,
-      tally: this.syncs,
+      counters: this.syncs,
       receive: (message) => this.running.gossiper.receiveSync(message, performance.now()),
     })
   }
@@ -362,28 +368,31 @@ export class Membership implements GossipHost {
 
   private checkIsolation(): void {
     const { gossiper } = this.running
-    if (gossiper.isHearing) return this.isolation.hears()
-    for (const address of this.isolation.due(() => gossiper.otherAddresses(), performance.now())) {
-      void this.probe(address)
+    if (gossiper.isReceiving) return this.isolation.recordTraffic()
+    for (const address of this.isolation.getDueProbes(
+      () => gossiper.getCandidateAddresses(),
+      performance.now(),
+    )) {
+      void this.probeForIsolation(address)
     }
   }
 
-  private async probe(address: string): Promise<void> {
+  private async probeForIsolation(address: string): Promise<void> {
     const { nodeId, logger } = this.options
-    const survey = await this.survey(address)
-    if (typeof survey === 'string' || survey.sender.id === nodeId) return
-    if (this.running.gossiper.isHearing) return
+    const response = await this.probeNode(address)
+    if (typeof response === 'string' || response.sender.id === nodeId) return
+    if (this.running.gossiper.isReceiving) return
     const wasIsolated = this.isIsolated
-    this.isolation.answered(address, survey.sender, performance.now())
+    this.isolation.recordResponse(address, response.sender, performance.now())
     if (wasIsolated || !this.isIsolated) return
     logger.warn('not ready: other nodes live, but no datagram reaches the gossip port', { address })
   }
 
-  private async awaitLeaveAcks(enough: number): Promise<void> {
+  private async awaitLeaveAcks(requiredAcks: number): Promise<void> {
     await new Promise<void>((resolve) => {
-      const timeout = setTimeout(resolve, LEAVE_MS)
+      const timeout = setTimeout(resolve, LEAVE_TIMEOUT_MS)
       this.checkLeaveAcks = () => {
-        if (this.running.gossiper.farewellsHeard < enough) return
+        if (this.running.gossiper.leaveAckCount < requiredAcks) return
         clearTimeout(timeout)
         resolve()
       }

@@ -13,11 +13,11 @@ export function parseNodeAddress(address: string): HostPort {
 }
 
 /** Whether the host is a wildcard bind address, which listens on all interfaces. */
-export function isAnyAddress(host: string): boolean {
+export function isWildcardAddress(host: string): boolean {
   return host === '' || host === '0.0.0.0' || host === '::'
 }
 
 /** Whether a socket bound to `bound` supports the IP family of `host`. */
-export function takesFamilyOf(bound: string, host: string): boolean {
+export function supportsIpFamily(bound: string, host: string): boolean {
   return bound === '::' || isIP(bound) === 0 || isIP(bound) === isIP(host)
 }

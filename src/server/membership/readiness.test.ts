@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { Readiness, type FoundAddress, type ReadinessConfig } from './readiness.ts'
+import { Readiness, type ResolvedAddress, type ReadinessConfig } from './readiness.ts'
 
-const OWN: FoundAddress = { address: '10.0.0.1:8003', isOwn: true }
-const OTHER: FoundAddress = { address: '10.0.0.2:8003', isOwn: false }
-const THIRD: FoundAddress = { address: '10.0.0.3:8003', isOwn: false }
+const OWN: ResolvedAddress = { address: '10.0.0.1:8003', isLocal: true }
+const OTHER: ResolvedAddress = { address: '10.0.0.2:8003', isLocal: false }
+const THIRD: ResolvedAddress = { address: '10.0.0.3:8003', isLocal: false }
 const TIMEOUT_MS = 60_000
 const WAIT = { kind: 'wait', untilMs: TIMEOUT_MS }
 
@@ -12,7 +12,7 @@ function failure(code: string): Error {
 }
 
 /** Creates a Readiness in which the hostname `a` has resolved to `found` at 100 ms. */
-function readinessOf(found: FoundAddress[], config: Partial<ReadinessConfig> = {}): Readiness {
+function readinessOf(found: ResolvedAddress[], config: Partial<ReadinessConfig> = {}): Readiness {
   const usual = {
     join: ['a'],
     joinTimeoutMs: TIMEOUT_MS,
@@ -20,39 +20,39 @@ function readinessOf(found: FoundAddress[], config: Partial<ReadinessConfig> = {
     needsRecords: true,
   }
   const readiness = new Readiness({ ...usual, ...config }, 0)
-  readiness.found('a', found, 100)
+  readiness.recordLookup('a', found, 100)
   return readiness
 }
 
 test('Readiness: syncing from one serving node is sufficient', () => {
   const readiness = readinessOf([OTHER, THIRD])
-  readiness.met(OTHER.address)
+  readiness.recordPeer(OTHER.address)
   expect(readiness.decide(200)).toEqual(WAIT)
-  readiness.visited(OTHER.address, 'serving')
+  readiness.recordResult(OTHER.address, 'serving')
   expect(readiness.decide(200)).toEqual({ kind: 'synced' })
 })
 
 test('Readiness: syncing from another starting node is not sufficient while an address is unresponsive', () => {
   const readiness = readinessOf([OWN, OTHER, THIRD])
-  readiness.visited(OTHER.address, 'merged')
-  expect(readiness.toVisit).toEqual([THIRD.address])
+  readiness.recordResult(OTHER.address, 'merged')
+  expect(readiness.addressesToSync).toEqual([THIRD.address])
   expect(readiness.decide(TIMEOUT_MS - 1)).toEqual(WAIT)
   expect(readiness.decide(TIMEOUT_MS)).toEqual({ kind: 'unsynced' })
 })
 
 test.each(['ENOTFOUND', 'ENODATA'])('Readiness: a cold start does not wait, with %s', (code) => {
   const readiness = readinessOf([OWN, OTHER, THIRD], { join: ['a', 'b'] })
-  readiness.visited(OTHER.address, 'merged')
-  readiness.visited(THIRD.address, 'refused')
+  readiness.recordResult(OTHER.address, 'merged')
+  readiness.recordResult(THIRD.address, 'refused')
   expect(readiness.decide(200)).toEqual(WAIT)
-  readiness.failed('b', failure(code), 200)
+  readiness.recordLookupFailure('b', failure(code), 200)
   expect(readiness.decide(200)).toEqual({ kind: 'cold' })
 })
 
 test('Readiness: a DNS failure is not treated as an empty cluster', () => {
   const [shared, unshared] = [true, false].map((needsRecords) => {
     const readiness = readinessOf([OWN], { join: ['a', 'b'], needsRecords })
-    readiness.failed('b', failure('EAI_AGAIN'), 500)
+    readiness.recordLookupFailure('b', failure('EAI_AGAIN'), 500)
     return readiness.decide(500)
   })
   expect([shared, unshared]).toEqual([WAIT, { kind: 'wait', untilMs: 1_500 }])
@@ -60,17 +60,17 @@ test('Readiness: a DNS failure is not treated as an empty cluster', () => {
 
 test('Readiness: syncs from a node discovered by gossip, even at an address that refused a connection', () => {
   const readiness = readinessOf([OWN, OTHER])
-  readiness.visited(OTHER.address, 'refused')
-  readiness.met(OTHER.address)
-  readiness.met(THIRD.address)
-  expect(readiness.toVisit).toEqual([OTHER.address, THIRD.address])
+  readiness.recordResult(OTHER.address, 'refused')
+  readiness.recordPeer(OTHER.address)
+  readiness.recordPeer(THIRD.address)
+  expect(readiness.addressesToSync).toEqual([OTHER.address, THIRD.address])
 })
 
 test('Readiness: with abortIfJoinFails, a node that is not in its own join list must find a peer', () => {
   const [must, may] = [true, false].map((abortIfJoinFails) => {
     const readiness = readinessOf([OTHER], { abortIfJoinFails, join: ['a', 'b'] })
-    readiness.failed('b', failure('ENOTFOUND'), 100)
-    readiness.visited(OTHER.address, 'refused')
+    readiness.recordLookupFailure('b', failure('ENOTFOUND'), 100)
+    readiness.recordResult(OTHER.address, 'refused')
     return [readiness.decide(200).kind, readiness.decide(TIMEOUT_MS).kind]
   })
   expect(must).toEqual(['wait', 'fail'])
@@ -81,7 +81,7 @@ test('Readiness: without records, waits 1 s for unresponsive addresses and longe
   const readiness = readinessOf([OWN, OTHER], { needsRecords: false })
   expect(readiness.decide(1_099)).toEqual({ kind: 'wait', untilMs: 1_100 })
   expect(readiness.decide(1_100)).toEqual({ kind: 'unanswered' })
-  readiness.met(OTHER.address)
+  readiness.recordPeer(OTHER.address)
   expect(readiness.decide(1_100)).toEqual(WAIT)
 })
 
@@ -92,15 +92,15 @@ test('Readiness: without records, waits a limited time for a slow DNS lookup', (
 
 test('Readiness: treats an address that loops back to the node as local', () => {
   const readiness = readinessOf([OTHER])
-  readiness.visited(OTHER.address, 'own')
-  readiness.visited(OTHER.address, 'silent')
+  readiness.recordResult(OTHER.address, 'own')
+  readiness.recordResult(OTHER.address, 'silent')
   expect([readiness.isAlone, readiness.decide(200).kind]).toEqual([true, 'cold'])
 })
 
 test('Readiness: formats the attempted addresses with their results', () => {
   const readiness = readinessOf([OWN, OTHER], { join: ['a', 'b', 'c'] })
-  readiness.failed('b', failure('ENOTFOUND'), 20)
-  expect(readiness.tried()).toBe(
+  readiness.recordLookupFailure('b', failure('ENOTFOUND'), 20)
+  expect(readiness.formatResults()).toBe(
     '10.0.0.1:8003 (this node), 10.0.0.2:8003 (no answer), b (getaddrinfo ENOTFOUND), ' +
       'c (being looked up)',
   )

@@ -5,20 +5,20 @@ import { errorCode } from '../../std/errors.ts'
  * How long a node that needs no records waits for unresponsive addresses, once DNS lookups are
  * done.
  */
-const ANSWER_MS = 1_000
+const RESPONSE_TIMEOUT_MS = 1_000
 /**
  * How long a node that needs no records waits for DNS lookups before starting that timeout anyway.
  */
-const LOOKUP_MS = 5_000
+const LOOKUP_TIMEOUT_MS = 5_000
 
 /** DNS error codes for a name that does not exist or has no addresses. */
-const NOTHING_FOUND: ReadonlySet<string | undefined> = new Set(['ENOTFOUND', 'ENODATA'])
+const NOT_FOUND_CODES: ReadonlySet<string | undefined> = new Set(['ENOTFOUND', 'ENODATA'])
 
 /**
  * The possible results of a sync attempt. `text` is used in logs. A result is final if retrying
  * could not add anything.
  */
-const FINDINGS = {
+const SYNC_RESULTS = {
   own: { text: 'this node', isFinal: true },
   refused: { text: 'connection refused', isFinal: true },
   silent: { text: 'no answer', isFinal: false },
@@ -33,16 +33,16 @@ const FINDINGS = {
   serving: { text: 'serving', isFinal: true },
 } as const
 
-export type Finding = keyof typeof FINDINGS
+export type SyncResult = keyof typeof SYNC_RESULTS
 
 /** An IP address and port that a join address resolved to. */
-export interface FoundAddress {
+export interface ResolvedAddress {
   readonly address: string
-  readonly isOwn: boolean
+  readonly isLocal: boolean
 }
 
 /** The DNS lookup status of one entry in the join list. */
-type LookUp =
+type LookupStatus =
   | { readonly kind: 'pending' }
   | { readonly kind: 'found'; readonly addresses: readonly string[] }
   | { readonly kind: 'failed'; readonly code: string | undefined; readonly reason: string }
@@ -82,102 +82,108 @@ export class Readiness {
   readonly deadlineMs: number
   private readonly config: ReadinessConfig
   private readonly startedMs: number
-  private readonly lookUps: Map<string, LookUp>
-  private readonly findings = new Map<string, Finding>()
+  private readonly lookups: Map<string, LookupStatus>
+  private readonly results = new Map<string, SyncResult>()
   /** The addresses of peers discovered through gossip. They are treated like join addresses. */
   private readonly peers = new Set<string>()
   /** When the first lookup of every join address had completed, successfully or not. */
-  private completeMs: number | undefined
+  private lookupsDoneMs: number | undefined
 
   constructor(config: ReadinessConfig, nowMs: number) {
     this.config = config
     this.startedMs = nowMs
     this.deadlineMs = nowMs + config.joinTimeoutMs
-    this.lookUps = new Map(config.join.map((joinAddress) => [joinAddress, { kind: 'pending' }]))
+    this.lookups = new Map(config.join.map((joinAddress) => [joinAddress, { kind: 'pending' }]))
   }
 
   /** Records the addresses that a join list entry resolved to. */
-  found(joinAddress: string, found: readonly FoundAddress[], nowMs: number): void {
-    this.lookUps.set(joinAddress, { kind: 'found', addresses: found.map(({ address }) => address) })
-    for (const { address, isOwn } of found) if (isOwn) this.visited(address, 'own')
-    this.noteComplete(nowMs)
+  recordLookup(joinAddress: string, resolved: readonly ResolvedAddress[], nowMs: number): void {
+    this.lookups.set(joinAddress, {
+      kind: 'found',
+      addresses: resolved.map(({ address }) => address),
+    })
+    for (const { address, isLocal } of resolved) if (isLocal) this.recordResult(address, 'own')
+    this.checkLookupsDone(nowMs)
   }
 
   /**
    * Records a failed lookup. Addresses from an earlier lookup are kept, since nodes may still be
    * there.
    */
-  failed(joinAddress: string, error: Error, nowMs: number): void {
+  recordLookupFailure(joinAddress: string, error: Error, nowMs: number): void {
     const failure = { kind: 'failed', code: errorCode(error), reason: error.message } as const
-    if (this.lookUps.get(joinAddress)?.kind !== 'found') this.lookUps.set(joinAddress, failure)
-    this.noteComplete(nowMs)
+    if (this.lookups.get(joinAddress)?.kind !== 'found') this.lookups.set(joinAddress, failure)
+    this.checkLookupsDone(nowMs)
   }
 
   /**
    * Records that gossip discovered a new process at this address, which therefore needs a new sync.
    */
-  met(address: string): void {
+  recordPeer(address: string): void {
     this.peers.add(address)
-    this.visited(address, 'pending')
+    this.recordResult(address, 'pending')
   }
 
-  visited(address: string, finding: Finding): void {
-    const known = this.findingAt(address)
+  recordResult(address: string, result: SyncResult): void {
+    const previous = this.getResult(address)
     // An address may front several nodes, as a Kubernetes Service does. Once it has led back to the
     // local node, only a serving node behind it can change the result.
-    if (known === 'serving' || (known === 'own' && finding !== 'serving')) return
-    this.findings.set(address, finding)
+    if (previous === 'serving' || (previous === 'own' && result !== 'serving')) return
+    this.results.set(address, result)
   }
 
   /** The addresses that do not have a final result yet. */
-  get toVisit(): string[] {
-    return this.addresses().filter((address) => !FINDINGS[this.findingAt(address)].isFinal)
+  get addressesToSync(): string[] {
+    return this.addresses().filter((address) => !SYNC_RESULTS[this.getResult(address)].isFinal)
   }
 
   /** Whether at least one address is known and all of them refer to the local node. */
   get isAlone(): boolean {
     const addresses = this.addresses()
-    return addresses.length > 0 && addresses.every((address) => this.findingAt(address) === 'own')
+    return addresses.length > 0 && addresses.every((address) => this.getResult(address) === 'own')
   }
 
-  get hasMet(): boolean {
+  get hasFoundPeer(): boolean {
     return this.peers.size > 0
   }
 
   /** Whether the node has found no peer yet and cannot be the first node of its cluster. */
-  get mustMeet(): boolean {
-    return !this.hasMet && this.addresses().every((address) => this.findingAt(address) !== 'own')
+  get mustFindPeer(): boolean {
+    return (
+      !this.hasFoundPeer && this.addresses().every((address) => this.getResult(address) !== 'own')
+    )
   }
 
   decide(nowMs: number): StartVerdict {
     const { abortIfJoinFails, needsRecords } = this.config
-    if ([...this.findings.values()].includes('serving')) return { kind: 'synced' }
-    const findings = new Set(this.addresses().map((address) => this.findingAt(address)))
-    const waiting = { kind: 'wait', untilMs: this.deadlineMs } as const
+    if ([...this.results.values()].includes('serving')) return { kind: 'synced' }
+    const results = new Set(this.addresses().map((address) => this.getResult(address)))
+    const waitVerdict = { kind: 'wait', untilMs: this.deadlineMs } as const
     const isOverdue = nowMs >= this.deadlineMs
-    if (abortIfJoinFails && this.mustMeet) {
-      return isOverdue ? { kind: 'fail' } : waiting
+    if (abortIfJoinFails && this.mustFindPeer) {
+      return isOverdue ? { kind: 'fail' } : waitVerdict
     }
-    if (this.areNamesResolved && this.toVisit.length === 0) return { kind: 'cold' }
-    if (needsRecords || findings.has('pending')) {
-      return isOverdue ? { kind: 'unsynced' } : waiting
+    if (this.areNamesResolved && this.addressesToSync.length === 0) return { kind: 'cold' }
+    if (needsRecords || results.has('pending')) {
+      return isOverdue ? { kind: 'unsynced' } : waitVerdict
     }
-    const answeredMs = (this.completeMs ?? this.startedMs + LOOKUP_MS) + ANSWER_MS
-    const untilMs = Math.min(answeredMs, this.deadlineMs)
+    const responseDeadlineMs =
+      (this.lookupsDoneMs ?? this.startedMs + LOOKUP_TIMEOUT_MS) + RESPONSE_TIMEOUT_MS
+    const untilMs = Math.min(responseDeadlineMs, this.deadlineMs)
     return nowMs >= untilMs ? { kind: 'unanswered' } : { kind: 'wait', untilMs }
   }
 
   /** Formats each address with its result for the log, as in `10.0.0.1:8003 (no answer)`. */
-  tried(): string {
-    const names = [...this.lookUps].flatMap(([joinAddress, lookUp]) => {
-      if (lookUp.kind === 'found') return []
-      return `${joinAddress} (${lookUp.kind === 'failed' ? lookUp.reason : 'being looked up'})`
+  formatResults(): string {
+    const names = [...this.lookups].flatMap(([joinAddress, lookup]) => {
+      if (lookup.kind === 'found') return []
+      return `${joinAddress} (${lookup.kind === 'failed' ? lookup.reason : 'being looked up'})`
     })
-    const shown = (address: string) => `${address} (${FINDINGS[this.findingAt(address)].text})`
-    return [...this.addresses().map(shown), ...names].join(', ')
+    const format = (address: string) => `${address} (${SYNC_RESULTS[this.getResult(address)].text})`
+    return [...this.addresses().map(format), ...names].join(', ')
   }
 
-  waited(nowMs: number): string {
+  formatElapsed(nowMs: number): string {
     return formatDuration(Math.round(nowMs - this.startedMs))
   }
 
@@ -186,25 +192,25 @@ export class Readiness {
    * undiscovered.
    */
   private get areNamesResolved(): boolean {
-    return [...this.lookUps.values()].every(
-      (lookUp) =>
-        lookUp.kind === 'found' || (lookUp.kind === 'failed' && NOTHING_FOUND.has(lookUp.code)),
+    return [...this.lookups.values()].every(
+      (lookup) =>
+        lookup.kind === 'found' || (lookup.kind === 'failed' && NOT_FOUND_CODES.has(lookup.code)),
     )
   }
 
-  private noteComplete(nowMs: number): void {
-    const isComplete = [...this.lookUps.values()].every(({ kind }) => kind !== 'pending')
-    if (isComplete) this.completeMs ??= nowMs
+  private checkLookupsDone(nowMs: number): void {
+    const isComplete = [...this.lookups.values()].every(({ kind }) => kind !== 'pending')
+    if (isComplete) this.lookupsDoneMs ??= nowMs
   }
 
   private addresses(): string[] {
-    const listed = [...this.lookUps.values()].flatMap((lookUp) =>
-      lookUp.kind === 'found' ? lookUp.addresses : [],
+    const listed = [...this.lookups.values()].flatMap((lookup) =>
+      lookup.kind === 'found' ? lookup.addresses : [],
     )
     return [...new Set([...listed, ...this.peers])]
   }
 
-  private findingAt(address: string): Finding {
-    return this.findings.get(address) ?? 'silent'
+  private getResult(address: string): SyncResult {
+    return this.results.get(address) ?? 'silent'
   }
 }

@@ -9,16 +9,17 @@ import { isIpAddress, parseHostPort } from '../../std/host-port.ts'
 /** Matches the length of the derived keys. Anyone who guesses the secret can act as a node. */
 const SECRET_BYTES_MIN = 32
 
-function secretMistake(value: SecretText): string | undefined {
+function validateSecret(value: SecretText): string | undefined {
   const isShort = value.isSet && value.byteLength < SECRET_BYTES_MIN
   return isShort ? `secret has fewer than ${SECRET_BYTES_MIN} bytes` : undefined
 }
 
-const SECRET_ALLOWED = `at least ${SECRET_BYTES_MIN} bytes, such as the output of openssl rand -hex 32`
+const SECRET_FORMAT_HELP =
+  `at least ${SECRET_BYTES_MIN} bytes, such as the ` + 'output of openssl rand -hex 32'
 
-const JOIN_ALLOWED = 'a host or host:port, as in piko.internal or 10.0.0.1:8003'
+const JOIN_FORMAT_HELP = 'a host or host:port, as in piko.internal or 10.0.0.1:8003'
 
-function joinMistake(node: string): string | undefined {
+function validateJoinAddress(node: string): string | undefined {
   if (node.includes('://')) return 'join does not accept a URL; omit the scheme and the path'
   const host = parseHostPort(node)?.host ?? node
   return isIP(host) !== 0 || isIpAddress(host) || !/[\s/:@,]/.test(host)
@@ -39,17 +40,23 @@ export const clusterSection = section(
     }),
     join: list({
       ifEmpty: 'harmless',
-      of: text({ ifEmpty: 'harmless', help: 'A node.', allowed: JOIN_ALLOWED, check: joinMistake }),
+      of: text({
+        ifEmpty: 'harmless',
+        help: 'A node.',
+        allowed: JOIN_FORMAT_HELP,
+        check: validateJoinAddress,
+      }),
       basic: true,
       help:
         'Nodes to join: addresses, or a DNS name that resolves to the nodes. Every resolved ' +
-          'address is tried, and names are re-resolved periodically. The port is optional. All ' +
-          'nodes can use the same list: a node that finds only itself starts immediately.',
+        'address is tried, and names are re-resolved periodically. The port is optional. All ' +
+        'nodes can use the same list: a node that finds only itself starts immediately.',
     }),
     joinTimeoutMs: duration({
       default: '1m',
       required: true,
-      help: 'How long a starting node waits to sync records and endpoints from the nodes in its ' +
+      help:
+        'How long a starting node waits to sync records and endpoints from the nodes in its ' +
         'join list.',
     }),
     waitForSilent: flag({
@@ -57,36 +64,36 @@ export const clusterSection = section(
       variable: 'PIKO_WAIT_FOR_SILENT',
       help:
         'Whether a starting node waits for join addresses that do not respond, since nodes ' +
-          'there may hold records that it is missing. Disable this only in a single-node ' +
-          "cluster, where DNS may still return the node's previous address.",
+        'there may hold records that it is missing. Disable this only in a single-node ' +
+        "cluster, where DNS may still return the node's previous address.",
     }),
     abortIfJoinFails: flag({
       default: true,
       help:
         'Whether startup fails if no node in the join list responds and this node is not in ' +
-          'the list itself. If disabled, the node starts alone.',
+        'the list itself. If disabled, the node starts alone.',
     }),
     ...orFile(
       'secret',
       sharedSecret({
         basic: true,
-        allowed: SECRET_ALLOWED,
-        check: secretMistake,
+        allowed: SECRET_FORMAT_HELP,
+        check: validateSecret,
         help:
           'Secret shared by all nodes, used to encrypt and authenticate all traffic between ' +
-            'them. Without it, firewall the gossip port so that only nodes can reach it.',
+          'them. Without it, firewall the gossip port so that only nodes can reach it.',
       }),
     ),
     previousSecrets: list({
       ifEmpty: 'harmless',
-      of: sharedSecret({ help: 'A secret.', allowed: SECRET_ALLOWED, check: secretMistake }),
+      of: sharedSecret({ help: 'A secret.', allowed: SECRET_FORMAT_HELP, check: validateSecret }),
       help: 'Additional secrets, old or upcoming, that are accepted during a secret rotation.',
     }),
     insecure: flag({
       help:
         'Whether to keep the gossip port open without a secret even though other ports ' +
-          'require authentication. Any host that can reach the gossip port can then bypass ' +
-          'that authentication.',
+        'require authentication. Any host that can reach the gossip port can then bypass ' +
+        'that authentication.',
     }),
     gossip: section({
       bindAddr: address({
@@ -98,10 +105,14 @@ export const clusterSection = section(
         ifEmpty: 'harmless',
         help:
           'Address to advertise to other nodes. A hostname is resolved once, at startup. If ' +
-            "the host is omitted, it defaults to the source address of this machine's route to " +
-            'the join addresses.',
+          "the host is omitted, it defaults to the source address of this machine's route to " +
+          'the join addresses.',
       }),
-      intervalMs: duration({ default: '100ms', min: '10ms', help: 'Interval between gossip rounds.' }),
+      intervalMs: duration({
+        default: '100ms',
+        min: '10ms',
+        help: 'Interval between gossip rounds.',
+      }),
       maxPacketSize: bytes({
         default: 1_400,
         min: 1_200,
@@ -111,7 +122,8 @@ export const clusterSection = section(
       maxConnections: integer({
         default: 1_024,
         min: 1,
-        help: 'Maximum number of concurrent connections to the gossip port, from nodes and ' +
+        help:
+          'Maximum number of concurrent connections to the gossip port, from nodes and ' +
           'unknown hosts combined.',
       }),
       maxStrangerPackets: integer({
@@ -119,7 +131,7 @@ export const clusterSection = section(
         min: 1,
         help:
           'Maximum datagrams per second accepted from any source. Above this rate, only ' +
-            'datagrams from known nodes are accepted.',
+          'datagrams from known nodes are accepted.',
       }),
     }),
   },

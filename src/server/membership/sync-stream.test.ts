@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { runSync, SyncTally } from './sync-stream.ts'
+import { runSync, SyncCounters } from './sync-stream.ts'
 
 /** Both ends of a connection. */
 async function ends(): Promise<{ asking: Socket; asked: Socket }> {
@@ -20,21 +20,21 @@ async function ends(): Promise<{ asking: Socket; asked: Socket }> {
 
 test('runSync: both sides count the connection and the bytes transferred', async () => {
   const { asking, asked } = await ends()
-  const [out, into] = [new SyncTally(), new SyncTally()]
+  const [out, into] = [new SyncCounters(), new SyncCounters()]
   const heard: number[] = []
   const closed = Promise.all([once(asking, 'close'), once(asked, 'close')])
   runSync(asked, {
     bytesMax: 1_000_000,
-    tally: into,
+    counters: into,
     receive: (message) => {
       heard.push(message.length)
       return message.length === 70_000 ? new Uint8Array(300_000) : undefined
     },
   })
   runSync(asking, {
-    first: new Uint8Array(70_000),
+    firstMessage: new Uint8Array(70_000),
     bytesMax: 1_000_000,
-    tally: out,
+    counters: out,
     receive: (message) => {
       heard.push(message.length)
       return new Uint8Array(5)
@@ -60,11 +60,11 @@ test('runSync: both sides count the connection and the bytes transferred', async
 
 test('runSync: closes the stream on an oversized message and still counts its bytes', async () => {
   const { asking, asked } = await ends()
-  const tally = new SyncTally()
+  const counters = new SyncCounters()
   const closed = once(asked, 'close')
-  runSync(asked, { bytesMax: 10, tally, receive: () => undefined })
+  runSync(asked, { bytesMax: 10, counters, receive: () => undefined })
   asking.on('error', () => {})
   asking.write(Uint8Array.of(0, 0, 0, 11, 1))
   await closed
-  expect(tally).toEqual({ connectionsIn: 1, connectionsOut: 0, bytesIn: 5, bytesOut: 0 })
+  expect(counters).toEqual({ connectionsIn: 1, connectionsOut: 0, bytesIn: 5, bytesOut: 0 })
 })

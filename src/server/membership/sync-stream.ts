@@ -2,11 +2,11 @@ import type { Socket } from 'node:net'
 
 const LENGTH_BYTES = 4
 /** The idle timeout and the overall timeout of a sync. */
-const IDLE_MS = 10_000
-const TOTAL_MS = 60_000
+const IDLE_TIMEOUT_MS = 10_000
+const TOTAL_TIMEOUT_MS = 60_000
 
 /** Connection and byte counters for gossip syncs, exported as metrics. */
-export class SyncTally {
+export class SyncCounters {
   connectionsIn = 0
   connectionsOut = 0
   bytesIn = 0
@@ -15,12 +15,12 @@ export class SyncTally {
 
 interface SyncStreamOptions {
   /** The first message to send. Set only on the side that opened the connection. */
-  readonly first?: Uint8Array | undefined
+  readonly firstMessage?: Uint8Array | undefined
   /** The largest message that the peer may send. */
   readonly bytesMax: number
   /** Handles a message and returns the reply, or undefined to close the stream. */
   readonly receive: (message: Uint8Array) => Uint8Array | undefined
-  readonly tally: SyncTally
+  readonly counters: SyncCounters
 }
 
 /**
@@ -29,58 +29,58 @@ interface SyncStreamOptions {
  * violates this protocol or times out.
  */
 export function runSync(socket: Socket, options: SyncStreamOptions): void {
-  const { first, bytesMax, receive, tally } = options
+  const { firstMessage, bytesMax, receive, counters } = options
   let incoming = Buffer.alloc(LENGTH_BYTES)
-  let held = 0
+  let bufferedBytes = 0
   let isLengthKnown = false
-  const expect = (byteCount: number): void => {
+  const expectBytes = (byteCount: number): void => {
     incoming = Buffer.allocUnsafe(byteCount)
-    held = 0
+    bufferedBytes = 0
   }
-  const take = (chunk: Buffer): Buffer => {
-    const count = chunk.copy(incoming, held)
-    held += count
+  const bufferChunk = (chunk: Buffer): Buffer => {
+    const count = chunk.copy(incoming, bufferedBytes)
+    bufferedBytes += count
     return chunk.subarray(count)
   }
-  const total = setTimeout(() => socket.destroy(), TOTAL_MS)
-  socket.once('close', () => clearTimeout(total))
-  socket.setTimeout(IDLE_MS, () => socket.destroy())
+  const totalTimer = setTimeout(() => socket.destroy(), TOTAL_TIMEOUT_MS)
+  socket.once('close', () => clearTimeout(totalTimer))
+  socket.setTimeout(IDLE_TIMEOUT_MS, () => socket.destroy())
   socket.on('end', () => socket.end())
   const send = (message: Uint8Array): void => {
     const length = Buffer.alloc(LENGTH_BYTES)
     length.writeUInt32BE(message.length)
-    tally.bytesOut += LENGTH_BYTES + message.length
+    counters.bytesOut += LENGTH_BYTES + message.length
     socket.write(length)
     socket.write(message)
   }
-  const takeLength = (): boolean => {
+  const readLength = (): boolean => {
     const length = incoming.readUInt32BE(0)
     isLengthKnown = length > 0 && length <= bytesMax
-    if (isLengthKnown) expect(length)
+    if (isLengthKnown) expectBytes(length)
     return isLengthKnown
   }
-  const takeMessage = (): void => {
+  const handleMessage = (): void => {
     const reply = receive(incoming)
     isLengthKnown = false
-    expect(LENGTH_BYTES)
+    expectBytes(LENGTH_BYTES)
     if (reply === undefined) socket.end()
     else send(reply)
   }
   socket.on('data', (chunk: Buffer) => {
-    tally.bytesIn += chunk.length
-    let rest = take(chunk)
-    if (!isLengthKnown && held === LENGTH_BYTES) {
-      if (takeLength()) rest = take(rest)
+    counters.bytesIn += chunk.length
+    let rest = bufferChunk(chunk)
+    if (!isLengthKnown && bufferedBytes === LENGTH_BYTES) {
+      if (readLength()) rest = bufferChunk(rest)
       else socket.destroy()
     }
     // The peer must wait for the reply before it sends another message.
     if (rest.length > 0) socket.destroy()
-    else if (isLengthKnown && held === incoming.length) takeMessage()
+    else if (isLengthKnown && bufferedBytes === incoming.length) handleMessage()
   })
-  if (first === undefined) tally.connectionsIn += 1
+  if (firstMessage === undefined) counters.connectionsIn += 1
   else {
-    tally.connectionsOut += 1
-    send(first)
+    counters.connectionsOut += 1
+    send(firstMessage)
   }
   socket.resume()
 }

@@ -5,10 +5,10 @@
  * open connection.
  */
 export async function waitForBalancers(delayMs: number, lastUsedMs: () => number): Promise<void> {
-  const endMs = performance.now() + delayMs
+  const deadlineMs = performance.now() + delayMs
   for (;;) {
-    const leftMs = Math.min(endMs, lastUsedMs() + delayMs) - performance.now()
-    if (leftMs <= 0) return
-    await new Promise((resolve) => setTimeout(resolve, leftMs))
+    const remainingMs = Math.min(deadlineMs, lastUsedMs() + delayMs) - performance.now()
+    if (remainingMs <= 0) return
+    await new Promise((resolve) => setTimeout(resolve, remainingMs))
   }
 }

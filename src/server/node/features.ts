@@ -1,7 +1,7 @@
 import type { AdminLogin } from '../admin/admin-login.ts'
-import { openApiDocument } from '../admin/api/open-api.ts'
+import { buildOpenApiDocument } from '../admin/api/open-api.ts'
 import { operation, type DescribedOperation, type BoundOperation } from '../admin/api/operation.ts'
-import { table } from '../admin/api/schema.ts'
+import { dictionary } from '../admin/api/schema.ts'
 import { access } from '../features/access/access.ts'
 import { acme } from '../features/acme/acme.ts'
 import { usesAcme } from '../features/acme/settings.ts'
@@ -17,7 +17,7 @@ import {
   type FeatureParts,
   type NodeServices,
   type PrimaryServices,
-  soleHook,
+  getExclusiveHook,
 } from '../features/feature.ts'
 import { captures } from '../features/inspector/endpoint-captures.ts'
 import { requestFeed } from '../features/inspector/request-feed.ts'
@@ -27,7 +27,7 @@ import { addresses } from '../features/nodes/addresses.ts'
 import { cluster } from '../features/nodes/cluster-view.ts'
 import { members } from '../features/nodes/member-operations.ts'
 import { nodeActions } from '../features/nodes/node-actions.ts'
-import { shownConfig } from '../features/nodes/shown-config.ts'
+import { effectiveConfig } from '../features/nodes/effective-config.ts'
 import { oauth } from '../features/oauth/oauth.ts'
 import { endpointList } from '../features/presence/endpoint-view.ts'
 import { tunnelList } from '../features/presence/tunnel-view.ts'
@@ -65,7 +65,7 @@ const FEATURES: readonly Feature[] = [
   requestFeed,
   captures,
   limits,
-  shownConfig,
+  effectiveConfig,
   access,
   blocks,
   services,
@@ -82,7 +82,7 @@ const FEATURES: readonly Feature[] = [
   acme,
 ]
 
-const RESTORE_MS = 5_000
+const RESTORE_TIMEOUT_MS = 5_000
 
 const getOpenApi = operation({
   id: 'getOpenApi',
@@ -90,8 +90,8 @@ const getOpenApi = operation({
   path: '/openapi.json',
   scope: 'read',
   summary: 'Get this OpenAPI document.',
-  response: table('An OpenAPI 3.1 document.', { json: {} }),
-  respond: () => openApiDocument(OPERATIONS),
+  response: dictionary('An OpenAPI 3.1 document.', { json: {} }),
+  respond: () => buildOpenApiDocument(OPERATIONS),
 })
 
 /**
@@ -111,74 +111,80 @@ export class Features {
   readonly operations: readonly BoundOperation[]
   readonly adminLogin: AdminLogin | undefined
   readonly endpointLabels: EndpointLabels | undefined
-  private readonly all: readonly FeatureParts[]
+  private readonly features: readonly FeatureParts[]
 
   /** Builds the features and registers their hooks. `primary` is undefined in a worker. */
   constructor(node: NodeServices, primary: PrimaryServices | undefined) {
     const built = FEATURES.flatMap(({ build }) => build(node, primary) ?? [])
     this.operations = [...built.flatMap(({ operations }) => operations), getOpenApi.bind(node)]
-    this.all = built.map(({ parts }) => parts)
-    for (const feature of this.all) {
+    this.features = built.map(({ parts }) => parts)
+    for (const feature of this.features) {
       const { handlers = [], recordHandlers = [], filterFor, watcher, certificates } = feature
       node.relays.calls.handle(...handlers)
-      node.records.declare(...(feature.recordKinds ?? []))
+      node.records.registerKinds(...(feature.recordKinds ?? []))
       node.records.handle(...recordHandlers)
       if (filterFor !== undefined) node.policies.add(filterFor)
       const { accessMethod, ownHost } = feature
       if (accessMethod !== undefined) node.accessRules.methods.set(accessMethod.name, accessMethod)
-      if (ownHost !== undefined) node.ownHosts.push(ownHost)
+      if (ownHost !== undefined) node.internalHosts.push(ownHost)
       if (watcher !== undefined) node.telemetry.watch(watcher)
       if (certificates !== undefined) node.tls.add(certificates)
     }
-    const challenges = soleHook(this.all, 'challenges')
+    const challenges = getExclusiveHook(this.features, 'challenges')
     node.tls.challenges = challenges
     // Handle ACME challenges first, because hosts served by features also need certificates.
     if (challenges !== undefined && usesAcme(node.config)) {
-      node.ownHosts.unshift(({ request }) => httpChallengeReply(request, challenges))
+      node.internalHosts.unshift(({ request }) => httpChallengeReply(request, challenges))
     }
-    node.upstream.downloads = soleHook(this.all, 'downloads')
-    node.upstream.enrollment = soleHook(this.all, 'enrollment')
-    node.authentication.upstream.verifyEnrolled = soleHook(this.all, 'enrollment')?.verify
-    this.adminLogin = soleHook(this.all, 'adminLogin')
-    this.endpointLabels = soleHook(this.all, 'endpointLabels')
+    node.upstream.downloads = getExclusiveHook(this.features, 'downloads')
+    node.upstream.enrollment = getExclusiveHook(this.features, 'enrollment')
+    node.authentication.upstream.verifyEnrolled = getExclusiveHook(
+      this.features,
+      'enrollment',
+    )?.verify
+    this.adminLogin = getExclusiveHook(this.features, 'adminLogin')
+    this.endpointLabels = getExclusiveHook(this.features, 'endpointLabels')
   }
 
   tunnelOpened(tenantId: string, endpointId: string, tunnel: Tunnel): () => void {
-    const ends = this.all.flatMap(
+    const closeCallbacks = this.features.flatMap(
       (feature) => feature.tunnelOpened?.(tenantId, endpointId, tunnel) ?? [],
     )
-    return () => ends.forEach((end) => end())
+    return () => closeCallbacks.forEach((onClose) => onClose())
   }
 
   async load(): Promise<void> {
-    for (const feature of this.all) await feature.load?.()
+    for (const feature of this.features) await feature.load?.()
   }
 
   /** Waits up to RESTORE_TIMEOUT_MS. Slower restores continue while the node serves traffic. */
   async restore(): Promise<void> {
     let timer: NodeJS.Timeout | undefined
-    const late = new Promise((resolve) => (timer = setTimeout(resolve, RESTORE_MS)))
-    await Promise.race([late, Promise.all(this.all.map(async (feature) => feature.restore?.()))])
+    const timeout = new Promise((resolve) => (timer = setTimeout(resolve, RESTORE_TIMEOUT_MS)))
+    await Promise.race([
+      timeout,
+      Promise.all(this.features.map(async (feature) => feature.restore?.())),
+    ])
     clearTimeout(timer)
   }
 
   async start(): Promise<void> {
-    for (const feature of this.all) await feature.start?.()
+    for (const feature of this.features) await feature.start?.()
   }
 
   reload(config: ServerConfig): void {
-    for (const feature of this.all) feature.reload?.(config)
+    for (const feature of this.features) feature.reload?.(config)
   }
 
   async leave(): Promise<void> {
-    await Promise.all(this.all.map(async (feature) => feature.leave?.()))
+    await Promise.all(this.features.map(async (feature) => feature.leave?.()))
   }
 
   async flush(): Promise<void> {
-    await Promise.all(this.all.map(async (feature) => feature.flush?.()))
+    await Promise.all(this.features.map(async (feature) => feature.flush?.()))
   }
 
   close(): void {
-    for (const feature of this.all) feature.close?.()
+    for (const feature of this.features) feature.close?.()
   }
 }

@@ -18,7 +18,7 @@ import { WebPageGuard } from './web-page-guard.ts'
 
 /** Gives this process access to the other processes of a node with workers (server/workers). */
 export interface NodeProcesses
-  extends OtherProcesses, Pick<OtherWorkers, 'forwardCall' | 'askWorkers'> {
+  extends OtherProcesses, Pick<OtherWorkers, 'forwardCall' | 'callWorkers'> {
   /** Number of processes that serve traffic. Undefined if this is the only one. */
   readonly count?: number
   /** The TLS session ticket secret, shared by the primary process. */
@@ -26,7 +26,7 @@ export interface NodeProcesses
   /** Connects to another worker. Returns undefined if the address belongs to another node. */
   readonly dialWorker?: ((address: string) => Socket | undefined) | undefined
   /** Handles RPCs that a worker sends to its own node. */
-  readonly callPrimary?: NodeCallsOptions['runOwn']
+  readonly callPrimary?: NodeCallsOptions['runLocal']
 }
 
 /** The base components of a process, shared by all ports. They depend only on the configuration. */
@@ -46,7 +46,7 @@ export class Foundation {
   readonly limits: NodeLimits
   readonly tracing: NodeTracing | undefined
   protected readonly processes: NodeProcesses
-  protected readonly youngGc = YoungGenerationGc.collected()
+  protected readonly youngGc = YoungGenerationGc.enable()
   protected readonly runtime = new MuxShared(this.youngGc)
 
   constructor(config: ServerConfig, logger: Logger, processes: NodeProcesses) {
@@ -73,14 +73,14 @@ export class Foundation {
       upstream: upstream.auth,
       admin: admin.auth,
       tenants: upstream.tenants,
-      learnsTenants: cluster.secret.isSet,
+      replicatesTenants: cluster.secret.isSet,
       logger: logger.child('auth'),
       metrics,
     })
     this.tls = new PortTls(config, { logger: logger.child('tls'), metrics, ticketSecret })
     this.webPages = new WebPageGuard(config, this.authentication.refusals)
     this.tenants = new TenantDirectory(upstream.tenants, upstream.tenantNamespaces)
-    this.quotas = TenantQuotas.measured(upstream.tenants, metrics, processes.count)
+    this.quotas = TenantQuotas.withMetrics(upstream.tenants, metrics, processes.count)
     this.limits = new NodeLimits(config, {
       metrics,
       youngGc: this.youngGc,
@@ -88,7 +88,7 @@ export class Foundation {
       processes,
       report: (limit, data) => this.events.emit({ type: 'limit.exceeded', subject: limit, data }),
     })
-    this.tracing = NodeTracing.configured(config, {
+    this.tracing = NodeTracing.fromConfig(config, {
       nodeId,
       metrics,
       logger: logger.child('tracing'),

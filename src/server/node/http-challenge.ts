@@ -1,5 +1,5 @@
 import type { LocalReply } from '../../net/http/local-reply.ts'
-import { hostNameOf } from '../../std/host-name.ts'
+import { normalizeHost } from '../../std/host-name.ts'
 import type { Challenges } from '../certificates/port-tls.ts'
 
 const CHALLENGE_PATH = '/.well-known/acme-challenge/'
@@ -15,8 +15,11 @@ export function httpChallengeReply(
   challenges: Pick<Challenges, 'keyAuthorizationOf'>,
 ): LocalReply | undefined {
   if (!target.startsWith(CHALLENGE_PATH)) return undefined
-  const body = challenges.keyAuthorizationOf(hostNameOf(host), target.slice(CHALLENGE_PATH.length))
+  const body = challenges.keyAuthorizationOf(
+    normalizeHost(host),
+    target.slice(CHALLENGE_PATH.length),
+  )
   if (body === undefined) return undefined
-  const fields = { 'Content-Type': 'application/octet-stream' }
-  return { status: 200, error: '', kind: 'empty', body, fields }
+  const headers = { 'Content-Type': 'application/octet-stream' }
+  return { status: 200, error: '', kind: 'empty', body, headers }
 }

@@ -1,23 +1,23 @@
 import type { ClusterNode } from '../../cluster/node.ts'
 import { VERSION } from '../../std/version.ts'
 import type { NodeReport, NodeView, UpstreamDetail } from '../admin/status-source.ts'
-import { type UpstreamSharesOptions, upstreamShares } from '../balancing/upstream-shares.ts'
+import { type UpstreamSharesOptions, computeUpstreamShares } from '../balancing/upstream-shares.ts'
 import { defineCall, noBody, type CallHandler, handler, type Calls } from '../rpc/call.ts'
 import type { ServerConfig } from '../settings.ts'
-import { shownName } from '../tenants/route-key.ts'
+import { displayName } from '../tenants/route-key.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import type { Foundation } from './foundation.ts'
 import {
   type PortSettings,
   openPortWarnings,
-  plainTokenPorts,
+  findPlaintextTokenPorts,
   ruleWarnings,
 } from './port-exposure.ts'
 
 /** Builds the data for the status pages that describe this node. */
 
 /** Returns this node's version, clock and security settings. */
-export function nodeReport(
+export function buildNodeReport(
   settings: PortSettings & Pick<ServerConfig, 'proxy' | 'stateDir' | 'stateUrl'>,
   { authentication, tls, tenants }: Pick<Foundation, 'authentication' | 'tls' | 'tenants'>,
 ): NodeReport {
@@ -25,7 +25,7 @@ export function nodeReport(
     version: VERSION,
     time: new Date().toISOString(),
     open_ports: Array.from(openPortWarnings(settings), ({ port, text }) => ({ port, text })),
-    plain_token_ports: plainTokenPorts(settings),
+    plain_token_ports: findPlaintextTokenPorts(settings),
     rule_warnings: ruleWarnings(settings, tenants.all()),
     hmac_keys: authentication.hmacKeyLengths(),
     certificates: tls.files().map(({ port, file, validity }) => ({
@@ -41,7 +41,7 @@ export function nodeReport(
  * Fetches the view of a node whose admin port is reachable only from its own machine. Requires the
  * cluster secret, because the report reveals security weaknesses.
  */
-export const VIEW_CALL = defineCall<null, NodeView>({
+export const NODE_VIEW_CALL = defineCall<null, NodeView>({
   name: 'node-view',
   parse: noBody,
   needsSecret: true,
@@ -49,8 +49,8 @@ export const VIEW_CALL = defineCall<null, NodeView>({
 })
 
 /** Returns the number of upstreams for each of a node's endpoints. */
-export function endpointCounts({ endpoints }: ClusterNode): ReadonlyMap<string, number> {
-  return new Map(Array.from(endpoints, ([routeKey, count]) => [shownName(routeKey), count]))
+export function getEndpointCounts({ endpoints }: ClusterNode): ReadonlyMap<string, number> {
+  return new Map(Array.from(endpoints, ([routeKey, count]) => [displayName(routeKey), count]))
 }
 
 /** RPC that lists a node's endpoints and their upstreams. */
@@ -65,13 +65,13 @@ export function upstreamsHandler(
 ): CallHandler {
   return handler(UPSTREAMS_CALL, () =>
     Array.from(options.registry.counts(), ([routeKey]) => {
-      const { affinity, upstreams } = upstreamShares(options, routeKey)
+      const { affinity, upstreams } = computeUpstreamShares(options, routeKey)
       const details = upstreams.map(({ upstream, share }) => ({
         remote_addr: upstream.remoteAddress,
         affinity,
         share: Math.round(share * 1_000) / 1_000,
       }))
-      return [shownName(routeKey), details] as const
+      return [displayName(routeKey), details] as const
     }),
   )
 }
@@ -80,7 +80,7 @@ export function upstreamsHandler(
  * Returns the upstreams of each endpoint, with the fraction of requests that each receives. Every
  * worker reports fractions for its own clients, and the node's values are their average.
  */
-export async function upstreamDetails(
+export async function fetchUpstreamDetails(
   calls: Calls,
   nodeId: string,
 ): Promise<ReadonlyMap<string, readonly UpstreamDetail[]>> {

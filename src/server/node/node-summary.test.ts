@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { loadConfig } from '../../config/read/load-config.ts'
-import { nodeSummary } from './node-summary.ts'
+import { formatNodeSummary } from './node-summary.ts'
 import { serverConfig } from '../settings.ts'
 
 function summaryOf(argv: readonly string[]): string {
@@ -12,10 +12,10 @@ function summaryOf(argv: readonly string[]): string {
     admin: admin.bindAddr,
     gossip: cluster.gossip.bindAddr,
   }
-  return nodeSummary({ nodeId: 'n1', version: '1.2.3', addresses }, config)
+  return formatNodeSummary({ nodeId: 'n1', version: '1.2.3', addresses }, config)
 }
 
-test('nodeSummary: shows unauthenticated ports as open', () => {
+test('formatNodeSummary: shows unauthenticated ports as open', () => {
   expect(summaryOf(['--admin.bind-addr', '127.0.0.1:8002'])).toBe(`
 Piko 1.2.3, node n1
 
@@ -29,7 +29,7 @@ Dashboard: http://127.0.0.1:8002/ui/
 `)
 })
 
-test('nodeSummary: shows which credentials each authenticated port requires', () => {
+test('formatNodeSummary: shows which credentials each authenticated port requires', () => {
   const key = '0123456789abcdef0123456789abcdef'
   const auth = ['--upstream.auth.hmac-secret-key', key]
   expect(summaryOf(auth)).toContain('agents     every host with a token\n')

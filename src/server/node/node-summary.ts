@@ -1,7 +1,13 @@
 import { hasTls } from '../../net/tls/settings.ts'
 import { formatHostPort, type HostPort, isLoopback } from '../../std/host-port.ts'
 import type { PortAccess } from '../features/feature.ts'
-import { bypassesKeys, isOpen, portKeys, type PortSettings, rulesOf } from './port-exposure.ts'
+import {
+  gossipBypassesAuth,
+  isOpen,
+  listPortAuthSettings,
+  type PortSettings,
+  getAccessRules,
+} from './port-exposure.ts'
 
 /** The ports of a node and who connects to each. */
 const PORTS = [
@@ -11,7 +17,7 @@ const PORTS = [
   ['gossip', 'nodes'],
 ] as const
 
-const EVERY_ADDRESS = /^(::|0\.0\.0\.0)$/
+const WILDCARD_ADDRESS = /^(::|0\.0\.0\.0)$/
 const EVERY_HOST = 'every host'
 
 type PortName = (typeof PORTS)[number][0]
@@ -35,7 +41,7 @@ export interface NodeIdentity {
  *       upstream  :8001            agents      every host with a token
  *       admin     127.0.0.1:8002   operators   this machine
  */
-export function nodeSummary(
+export function formatNodeSummary(
   { nodeId, version, addresses }: NodeIdentity,
   settings: SummarySettings,
 ): string {
@@ -43,10 +49,10 @@ export function nodeSummary(
     // Show a wildcard address as an empty host, which means all interfaces.
     const { host, port: number } = addresses[port]
     const address = formatHostPort({
-      host: EVERY_ADDRESS.test(host) ? '' : host,
+      host: WILDCARD_ADDRESS.test(host) ? '' : host,
       port: number,
     })
-    return { port, address, users, access: accessTo(port, addresses[port].host, settings) }
+    return { port, address, users, access: describeAccess(port, addresses[port].host, settings) }
   })
   const width = Math.max(...rows.map(({ address }) => address.length))
   const lines = rows.map(({ port, address, users, access }) =>
@@ -59,38 +65,41 @@ export function nodeSummary(
 }
 
 function dashboardUrl({ host, port }: HostPort, { admin }: SummarySettings): string {
-  const address = formatHostPort({ host: EVERY_ADDRESS.test(host) ? 'localhost' : host, port })
+  const address = formatHostPort({ host: WILDCARD_ADDRESS.test(host) ? 'localhost' : host, port })
   return `${hasTls(admin.tls) ? 'https' : 'http'}://${address}/ui/`
 }
 
 /** Describes who can access each port. `open` is true if anyone who can reach the machine can. */
-export function portAccess(settings: PortSettings): PortAccess[] {
+export function describePortAccess(settings: PortSettings): PortAccess[] {
   return PORTS.map(([port]) => {
     const { bindAddr } = port === 'gossip' ? settings.cluster.gossip : settings[port]
-    const access = accessTo(port, bindAddr.host, settings)
+    const access = describeAccess(port, bindAddr.host, settings)
     return { port, access, open: access === EVERY_HOST }
   })
 }
 
 /** Describes which hosts can access a port and which credentials they need. */
-function accessTo(port: PortName, host: string, settings: PortSettings): string {
+function describeAccess(port: PortName, host: string, settings: PortSettings): string {
   const isShared = port === 'upstream' && settings.upstream.shareProxyPort === true
   const isLocal = isLoopback(host) && (!isShared || isLoopback(settings.proxy.bindAddr.host))
   const hosts = isLocal ? 'this machine' : EVERY_HOST
   if (port === 'gossip') {
     if (settings.cluster.secret.isSet) return `${hosts} with cluster.secret`
-    return bypassesKeys(settings) ? 'closed: cluster.secret is not set' : hosts
+    return gossipBypassesAuth(settings) ? 'closed: cluster.secret is not set' : hosts
   }
   if (isOpen(settings, port)) return hosts
-  if (port === 'proxy' && rulesOf(settings).length > 0) return `${hosts} that the rules admit`
-  const keys = portKeys(settings, port)
-  const proofs = [
-    ...(keys.some((key) => !/(?:client_cas|login)$/.test(key)) ? ['a token'] : []),
-    ...(keys.includes('admin.login') ? ['a login'] : []),
+  if (port === 'proxy' && getAccessRules(settings).length > 0)
+    return `${hosts} that the rules admit`
+  const authSettings = listPortAuthSettings(settings, port)
+  const credentials = [
+    ...(authSettings.some((setting) => !/(?:client_cas|login)$/.test(setting)) ? ['a token'] : []),
+    ...(authSettings.includes('admin.login') ? ['a login'] : []),
   ]
-  const needs = [
-    ...(proofs.length > 0 ? [proofs.join(' or ')] : []),
-    ...(keys.some((key) => key.endsWith('client_cas')) ? ['a client certificate'] : []),
+  const requirements = [
+    ...(credentials.length > 0 ? [credentials.join(' or ')] : []),
+    ...(authSettings.some((setting) => setting.endsWith('client_cas'))
+      ? ['a client certificate']
+      : []),
   ]
-  return `${hosts} with ${needs.join(' and ')}${isShared ? ', through the proxy port' : ''}`
+  return `${hosts} with ${requirements.join(' and ')}${isShared ? ', through the proxy port' : ''}`
 }

@@ -1,9 +1,9 @@
 import type { Logger } from '../../log/logger.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
-import { collectorOf, sampleRateOf } from '../../tracing/environment.ts'
+import { resolveCollector, resolveSampleRate } from '../../tracing/environment.ts'
 import { Sampler, type SamplerOptions } from '../../tracing/sampler.ts'
-import { SpanExport } from '../../tracing/span-export.ts'
-import { warnOfUnsupportedVariables } from '../../tracing/unsupported-variables.ts'
+import { SpanExporter } from '../../tracing/span-exporter.ts'
+import { warnAboutUnsupportedVariables } from '../../tracing/unsupported-variables.ts'
 import { RelayTracer } from '../relay/relay-span.ts'
 import { RequestTracer } from '../routing/request-trace.ts'
 import { hasTls } from '../../net/tls/settings.ts'
@@ -15,31 +15,31 @@ export class NodeTracing {
   readonly requests: RequestTracer
   /** Traces requests relayed from other nodes. */
   readonly relays: RelayTracer
-  readonly spans: SpanExport
+  readonly spans: SpanExporter
   private readonly sampler: Sampler
 
-  private constructor(config: ServerConfig, nodeId: string, spans: SpanExport) {
+  private constructor(config: ServerConfig, nodeId: string, spans: SpanExporter) {
     this.spans = spans
-    this.sampler = new Sampler(samplerOptions(config))
+    this.sampler = new Sampler(toSamplerOptions(config))
     const scheme = hasTls(config.proxy.tls) ? 'https' : 'http'
     this.requests = new RequestTracer({ nodeId, scheme, sampler: this.sampler, spans })
     this.relays = new RelayTracer(nodeId, spans)
   }
 
   /** Returns undefined if no collector is configured, which disables tracing. */
-  static configured(
+  static fromConfig(
     config: ServerConfig,
     {
       nodeId,
-      ...program
+      ...telemetry
     }: { readonly nodeId: string; readonly metrics: Metrics; readonly logger: Logger },
   ): NodeTracing | undefined {
-    warnOfUnsupportedVariables(config.tracing, program.logger)
-    const collector = collectorOf(config.tracing)
+    warnAboutUnsupportedVariables(config.tracing, telemetry.logger)
+    const collector = resolveCollector(config.tracing)
     if (collector === undefined) return undefined
-    program.metrics.withExemplars()
+    telemetry.metrics.withExemplars()
     const resource = { 'service.name': 'piko', 'service.instance.id': nodeId }
-    return new NodeTracing(config, nodeId, new SpanExport({ collector, resource, ...program }))
+    return new NodeTracing(config, nodeId, new SpanExporter({ collector, resource, ...telemetry }))
   }
 
   async start(): Promise<void> {
@@ -47,7 +47,7 @@ export class NodeTracing {
   }
 
   reload(config: ServerConfig): void {
-    this.sampler.configure(samplerOptions(config))
+    this.sampler.configure(toSamplerOptions(config))
   }
 
   /** Flushes the queued spans. */
@@ -56,7 +56,7 @@ export class NodeTracing {
   }
 }
 
-function samplerOptions({ tracing, proxy }: ServerConfig): SamplerOptions {
+function toSamplerOptions({ tracing, proxy }: ServerConfig): SamplerOptions {
   const trusted = [...proxy.trustedProxies, ...tracing.trust]
-  return { sampleRate: sampleRateOf(tracing), trusted }
+  return { sampleRate: resolveSampleRate(tracing), trusted }
 }

@@ -1,10 +1,10 @@
 import type { ServerConfig } from '../settings.ts'
-import { agentHostOf } from '../tunnels/agent-host.ts'
+import { getAgentHost } from '../tunnels/agent-host.ts'
 import type { DrainOptions } from '../tunnels/tunnel-set.ts'
 import type { ProcessParts } from './process-parts.ts'
 
 /** Options for draining a node or worker. */
-export interface Departure {
+export interface ShutdownOptions {
   /** Whether there are other nodes that listeners can move to. */
   readonly hasOthers: boolean
   /**
@@ -43,13 +43,13 @@ export interface Traffic {
   /** Cancels the drain started by `leave`. */
   stay(): void
   /** Asks listeners that support make-before-break to open their replacement tunnel now. */
-  moveListeners(departure: Departure): void
+  moveListeners(options: ShutdownOptions): void
   /** Stops accepting clients. Resolves when all in-flight requests have completed. */
   finishRequests(): Promise<void>
   /** Asks listeners to leave. Resolves when all tunnels have closed. */
-  sendListenersAway(departure: Departure): Promise<void>
+  drainTunnels(options: ShutdownOptions): Promise<void>
   /** Aborts everything in flight. */
-  cut(): void
+  abort(): void
   /** Resolves when nothing is in flight, including requests relayed from other nodes. */
   close(): Promise<void>
   /** Closes the sessions with other nodes, which carry RPCs to this node until this point. */
@@ -70,16 +70,16 @@ export class NodeTraffic implements Traffic {
   }
 
   reload(config: ServerConfig): void {
-    const { hosts, proxy, notices, webPages, limits, tls, tracing } = this.parts
+    const { hosts, proxy, listenerAdvertiser, webPages, limits, tls, tracing } = this.parts
     this.parts.exposure.reload(config)
     limits.reload(config)
     hosts.configure(config.proxy.hosts)
-    this.parts.agentHost = agentHostOf(config)
+    this.parts.agentHost = getAgentHost(config)
     proxy.reload(config.proxy)
     this.parts.upstream.proxyTimeoutMs = config.proxy.timeoutMs
     this.parts.upstream.proxies.configure(config.upstream)
     this.parts.gracePeriodMs = config.gracePeriodMs
-    notices.configure(config.proxy)
+    listenerAdvertiser.configure(config.proxy)
     this.parts.accessRules.configure(config.proxy.access)
     this.parts.policies.changed()
     webPages.reload(config)
@@ -98,8 +98,8 @@ export class NodeTraffic implements Traffic {
     this.parts.proxy.stay()
   }
 
-  moveListeners(departure: Departure): void {
-    this.parts.upstream.tunnels.redial({ reason: 'stops-soon', ...this.drainOptions(departure) })
+  moveListeners(options: ShutdownOptions): void {
+    this.parts.upstream.tunnels.redial({ reason: 'stops-soon', ...this.toDrainOptions(options) })
   }
 
   async finishRequests(): Promise<void> {
@@ -108,11 +108,11 @@ export class NodeTraffic implements Traffic {
     await this.parts.proxy.drain()
   }
 
-  async sendListenersAway(departure: Departure): Promise<void> {
-    await this.parts.upstream.drain(this.drainOptions(departure))
+  async drainTunnels(options: ShutdownOptions): Promise<void> {
+    await this.parts.upstream.drain(this.toDrainOptions(options))
   }
 
-  cut(): void {
+  abort(): void {
     const { proxy, relays, upstream } = this.parts
     proxy.destroy()
     relays.close()
@@ -130,11 +130,11 @@ export class NodeTraffic implements Traffic {
     await this.parts.tracing?.close()
   }
 
-  private drainOptions({
+  private toDrainOptions({
     hasOthers,
     withinMs,
     isWorker: toWorkers = false,
-  }: Departure): DrainOptions {
+  }: ShutdownOptions): DrainOptions {
     const { table } = this.parts
     return {
       hasOthers,

@@ -1,8 +1,8 @@
 import type { RouteKey } from '../../cluster/route-key.ts'
 import { type Calls, type CallHandler, defineCall, handler, noBody } from '../rpc/call.ts'
 import type { AccessRules } from '../access/rules/access-rules.ts'
-import { chooseRules, hasPath } from '../access/rules/rule-choice.ts'
-import { shownName } from '../tenants/route-key.ts'
+import { selectRules, hasPath } from '../access/rules/rule-selection.ts'
+import { displayName } from '../tenants/route-key.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import { isOpen, type PortSettings } from './port-exposure.ts'
 
@@ -13,7 +13,7 @@ const NETWORKS_CALL = defineCall<null, readonly RouteKey[]>({
   merge: (results) => [...new Set(results.flat())],
 })
 
-const CONNECTION = { target: '/', isTcp: true, fields: [] }
+const TCP_CONNECTION_REQUEST = { target: '/', isTcp: true, headers: [] }
 
 export function networksHandler(registry: EndpointRegistry): CallHandler {
   return handler(NETWORKS_CALL, () =>
@@ -23,7 +23,7 @@ export function networksHandler(registry: EndpointRegistry): CallHandler {
   )
 }
 
-interface NetworkOwner {
+interface OpenNetworksDeps {
   readonly nodeId: string
   readonly calls: Calls
   readonly accessRules: AccessRules
@@ -33,15 +33,15 @@ interface NetworkOwner {
  * Returns this node's agent networks in which any client can connect to a target without a token.
  * Returns undefined if the node's workers do not respond.
  */
-export async function openNetworks(
+export async function findOpenNetworks(
   settings: PortSettings,
-  { nodeId, calls, accessRules }: NetworkOwner,
+  { nodeId, calls, accessRules }: OpenNetworksDeps,
 ): Promise<readonly string[] | undefined> {
-  const admitsAnyone = (routeKey: RouteKey): boolean => {
-    const [rule] = chooseRules(accessRules.of(routeKey), CONNECTION).rules
+  const isPublic = (routeKey: RouteKey): boolean => {
+    const [rule] = selectRules(accessRules.get(routeKey), TCP_CONNECTION_REQUEST).rules
     if (rule === undefined) return isOpen(settings, 'proxy')
     return rule.allow.includes('public') && rule.networks.length === 0 && !hasPath(rule)
   }
   const networks = await calls.call(nodeId, NETWORKS_CALL, null).catch(() => undefined)
-  return networks?.filter(admitsAnyone).map(shownName).toSorted()
+  return networks?.filter(isPublic).map(displayName).toSorted()
 }

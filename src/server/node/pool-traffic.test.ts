@@ -2,8 +2,8 @@ import { expect, test } from 'vitest'
 import { deserialize, serialize } from 'node:v8'
 import { loadConfig } from '../../config/read/load-config.ts'
 import { serverConfig } from '../settings.ts'
-import { receivedSettings, sendableSettings } from '../../workers/sent-settings.ts'
-import { workerSettings } from './pool-traffic.ts'
+import { deserializeSettings, serializeSettings } from '../../workers/serialize-settings.ts'
+import { deriveWorkerSettings } from './pool-traffic.ts'
 
 const ARGV = [
   '--cluster.secret=a secret of the cluster, long enough',
@@ -13,15 +13,15 @@ const ARGV = [
 
 test('worker settings: survive transfer to another process unchanged, including secrets', () => {
   const config = loadConfig(serverConfig, { argv: ARGV })
-  const sent: unknown = deserialize(serialize(sendableSettings(config)))
-  const received = receivedSettings(sent as typeof config)
+  const sent: unknown = deserialize(serialize(serializeSettings(config)))
+  const received = deserializeSettings(sent as typeof config)
   expect(received).toEqual(config)
   expect(received.cluster.secret.reveal()).toBe('a secret of the cluster, long enough')
 })
 
 test('worker settings: limits that the primary does not enforce are divided among the workers', () => {
   const config = loadConfig(serverConfig, { argv: ARGV })
-  const { limits, upstream } = workerSettings(config, 2, false)
+  const { limits, upstream } = deriveWorkerSettings(config, 2, false)
   expect(limits.maxBufferedBytes).toBe(5 * 1_048_576)
   expect(upstream.limits).toMatchObject({ maxTunnels: 3, maxConnections: 0 })
 })

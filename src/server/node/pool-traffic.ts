@@ -1,7 +1,7 @@
 import { changedSettings } from '../../config/reload/changed-settings.ts'
 import { SecretText } from '../../config/schema/secret-text.ts'
 import { MergedMetrics } from '../../metrics/merged-metrics.ts'
-import { sendableSettings } from '../../workers/sent-settings.ts'
+import { serializeSettings } from '../../workers/serialize-settings.ts'
 import { bufferedBytesMax } from '../limits/settings.ts'
 import type { Membership } from '../membership/membership.ts'
 import { serverConfig, type ServerConfig } from '../settings.ts'
@@ -9,7 +9,12 @@ import type { SheddingUpstreams, NodeTunnels } from '../tunnels/rebalancer.ts'
 import type { NodeRedial } from '../tunnels/tunnel-set.ts'
 import type { DialledListeners } from '../tunnels/upstream-demand.ts'
 import type { WorkerPool } from '../workers/worker-pool.ts'
-import { type Departure, NodeTraffic, type Traffic, type TrafficLoad } from './node-traffic.ts'
+import {
+  type ShutdownOptions,
+  NodeTraffic,
+  type Traffic,
+  type TrafficLoad,
+} from './node-traffic.ts'
 import type { ProcessParts } from './process-parts.ts'
 
 /**
@@ -17,7 +22,7 @@ import type { ProcessParts } from './process-parts.ts'
  * connections.
  */
 export class PoolTraffic implements Traffic {
-  private readonly own: NodeTraffic
+  private readonly local: NodeTraffic
   private readonly pool: WorkerPool
   private readonly parts: ProcessParts
   private readonly membership: Membership
@@ -25,21 +30,21 @@ export class PoolTraffic implements Traffic {
   private isLeaving = false
 
   constructor(parts: ProcessParts, pool: WorkerPool, membership: Membership) {
-    this.own = new NodeTraffic(parts)
+    this.local = new NodeTraffic(parts)
     this.pool = pool
     this.parts = parts
     this.membership = membership
     this.config = parts.config
-    const merged = new MergedMetrics(async () => pool.workers.metrics())
-    pool.onLeaving(async () => merged.update())
-    pool.onEnded((id) => merged.processEnded(id))
-    parts.metrics.withProcesses(merged)
+    const mergedMetrics = new MergedMetrics(async () => pool.workers.metrics())
+    pool.onWorkerRetire(async () => mergedMetrics.update())
+    pool.onWorkerExit((id) => mergedMetrics.processEnded(id))
+    parts.metrics.withProcesses(mergedMetrics)
   }
 
   async start(): Promise<void> {
     const { pool, membership } = this
     const { nodeId, events, limits, ticketSecret, records, relays } = this.parts
-    records.follow((changed) => pool.workers.tell('recordsChanged', changed))
+    records.subscribe((changed) => pool.workers.notify('recordsChanged', changed))
     await pool.start({
       nodeId,
       ticketSecret,
@@ -47,11 +52,11 @@ export class PoolTraffic implements Traffic {
       limits,
       calls: relays.calls,
       announcer: membership,
-      settings: () => this.settingsOf(this.config),
+      settings: () => this.serializeWorkerSettings(this.config),
       isLeaving: () => this.isLeaving,
       graceMs: () => this.config.gracePeriodMs,
       records: () => records.all(),
-      syncAsked: (socket) => membership.syncAsked(socket),
+      syncAsked: (socket) => membership.acceptSync(socket),
     })
   }
 
@@ -65,58 +70,61 @@ export class PoolTraffic implements Traffic {
     const changed = changedSettings(serverConfig, this.config, config)
     const needsNewWorkers = changed.some(({ reload }) => reload === 'workers')
     if (needsNewWorkers) {
-      await this.pool.tryOut(this.settingsOf(config))
+      await this.pool.startCanary(this.serializeWorkerSettings(config))
       this.parts.tls.replace(config)
     }
-    this.own.reload(config)
+    this.local.reload(config)
     this.config = config
-    await this.pool.workers.ask('reload', this.settingsOf(config))
+    await this.pool.workers.request('reload', this.serializeWorkerSettings(config))
     void this.pool.replaceOld()
   }
 
   leave(): void {
     this.isLeaving = true
-    this.own.leave()
-    this.pool.workers.tell('leave', null)
+    this.local.leave()
+    this.pool.workers.notify('leave', null)
   }
 
   stay(): void {
     this.isLeaving = false
-    this.own.stay()
-    this.pool.workers.tell('stay', null)
+    this.local.stay()
+    this.pool.workers.notify('stay', null)
   }
 
-  moveListeners(departure: Departure): void {
-    this.pool.workers.tell('moveListeners', departure)
+  moveListeners(options: ShutdownOptions): void {
+    this.pool.workers.notify('moveListeners', options)
   }
 
   async finishRequests(): Promise<void> {
     this.pool.leave()
-    await Promise.all([this.own.finishRequests(), this.pool.workers.ask('finishRequests', null)])
+    await Promise.all([
+      this.local.finishRequests(),
+      this.pool.workers.request('finishRequests', null),
+    ])
   }
 
-  async sendListenersAway(departure: Departure): Promise<void> {
-    await this.pool.workers.ask('sendListenersAway', departure)
+  async drainTunnels(options: ShutdownOptions): Promise<void> {
+    await this.pool.workers.request('sendListenersAway', options)
   }
 
-  cut(): void {
-    this.own.cut()
-    this.pool.cut()
+  abort(): void {
+    this.local.abort()
+    this.pool.abort()
   }
 
   async close(): Promise<void> {
-    await this.pool.workers.ask('close', null)
-    await this.own.close()
+    await this.pool.workers.request('close', null)
+    await this.local.close()
   }
 
   async end(): Promise<void> {
-    await this.own.end()
+    await this.local.end()
     await this.pool.end()
   }
 
-  private settingsOf(config: ServerConfig): object {
+  private serializeWorkerSettings(config: ServerConfig): object {
     const { logger } = this.parts
-    return sendableSettings(workerSettings(config, this.pool.count, logger.isText))
+    return serializeSettings(deriveWorkerSettings(config, this.pool.count, logger.isText))
   }
 }
 
@@ -140,14 +148,14 @@ export class PoolTunnels implements NodeTunnels {
     const serving = [...this.pool.workers.all()].filter(({ isRetiring }) => !isRetiring)
     return serving.map(({ load, process }) => ({
       stayingCount: load.stayingTunnels,
-      redial: (why) => process.channel.tell('redial', why),
+      redial: (request) => process.channel.notify('redial', request),
     }))
   }
 
-  redial(why: NodeRedial): void {
-    if (why.reason === 'node-drains') return this.pool.workers.tell('redial', why)
-    for (const [{ process }, count] of this.pool.workers.portions(why.count)) {
-      process.channel.tell('redial', { ...why, count })
+  redial(request: NodeRedial): void {
+    if (request.reason === 'node-drains') return this.pool.workers.notify('redial', request)
+    for (const [{ process }, count] of this.pool.workers.apportion(request.count)) {
+      process.channel.notify('redial', { ...request, count })
     }
   }
 }
@@ -174,9 +182,13 @@ export class PoolListeners implements DialledListeners {
  * disabled in the worker, and other node-wide limits are divided among the workers. `isText` is
  * whether the node logs in text format.
  */
-export function workerSettings(config: ServerConfig, count: number, isText: boolean): ServerConfig {
+export function deriveWorkerSettings(
+  config: ServerConfig,
+  count: number,
+  isText: boolean,
+): ServerConfig {
   const { proxy, upstream, cluster, limits, log } = config
-  const share = (limit: number): number => Math.ceil(limit / count)
+  const perWorker = (limit: number): number => Math.ceil(limit / count)
   return {
     ...config,
     proxy: { ...proxy, limits: { ...proxy.limits, maxConnections: 0 } },
@@ -185,15 +197,15 @@ export function workerSettings(config: ServerConfig, count: number, isText: bool
       limits: {
         ...upstream.limits,
         // The primary process cannot tell which proxy port connections are tunnels.
-        maxConnections: upstream.shareProxyPort ? share(upstream.limits.maxConnections) : 0,
-        maxTunnels: share(upstream.limits.maxTunnels),
+        maxConnections: upstream.shareProxyPort ? perWorker(upstream.limits.maxConnections) : 0,
+        maxTunnels: perWorker(upstream.limits.maxTunnels),
       },
     },
     cluster: {
       ...cluster,
-      gossip: { ...cluster.gossip, maxConnections: share(cluster.gossip.maxConnections) },
+      gossip: { ...cluster.gossip, maxConnections: perWorker(cluster.gossip.maxConnections) },
     },
-    limits: { ...limits, maxBufferedBytes: share(bufferedBytesMax(limits.maxBufferedBytes)) },
+    limits: { ...limits, maxBufferedBytes: perWorker(bufferedBytesMax(limits.maxBufferedBytes)) },
     log: { ...log, format: isText ? 'text' : 'json' },
     // Only the primary process persists the node's state.
     stateDir: '',

@@ -113,10 +113,10 @@ test('exposureWarnings: warns about * in allowed_origins, even on a loopback por
     ),
   ).toEqual({
     proxy:
-      '* in proxy.allowed_origins: every page of the web can open connections to every TCP ' +
+      '* in proxy.allowed_origins: any web page can open connections to every TCP ' +
       `endpoint through the browser of its visitor; ${advice}`,
     upstream:
-      '* in upstream.allowed_origins: every page of the web can register as an upstream ' +
+      '* in upstream.allowed_origins: any web page can register as an upstream ' +
       `through the browser of its visitor with a token or certificate; ${advice}`,
   })
 })
@@ -135,12 +135,15 @@ test.each([
   ['[{endpoint: "*", allow: [public]}]', true],
   ['[{endpoint: "*", allow: [public], networks: [10.0.0.0/8]}]', false],
   ['[{endpoint: www, allow: [public]}, {endpoint: "*", allow: []}]', false],
-])('exposureWarnings: with access rules %s, reports the proxy port as open: %s', (rules, isOpen) => {
-  const folder = mkdtempSync(join(tmpdir(), 'piko-exposure-'))
-  onTestFinished(() => rmSync(folder, { recursive: true }))
-  const file = join(folder, 'piko.yaml')
-  writeFileSync(file, `proxy: {access: ${rules}}`)
-  const texts = [...exposureWarnings(loadConfig(serverConfig, { argv: [], file }))]
-  expect(texts.some(({ text }) => text.includes('that no rule closes'))).toBe(isOpen)
-  expect(texts.at(-1)?.text).toContain('would get around proxy.access')
-})
+])(
+  'exposureWarnings: with access rules %s, reports the proxy port as open: %s',
+  (rules, isOpen) => {
+    const folder = mkdtempSync(join(tmpdir(), 'piko-exposure-'))
+    onTestFinished(() => rmSync(folder, { recursive: true }))
+    const file = join(folder, 'piko.yaml')
+    writeFileSync(file, `proxy: {access: ${rules}}`)
+    const texts = [...exposureWarnings(loadConfig(serverConfig, { argv: [], file }))]
+    expect(texts.some(({ text }) => text.includes('that no rule closes'))).toBe(isOpen)
+    expect(texts.at(-1)?.text).toContain('would get around proxy.access')
+  },
+)

@@ -1,9 +1,9 @@
 import { type AuthConfig, isAuthEnabled } from '../../auth/settings.ts'
 import { hasTls } from '../../net/tls/settings.ts'
 import { formatHostPort, type HostPort, isLoopback } from '../../std/host-port.ts'
-import { ruleGaps } from '../access/rules/rule-advice.ts'
+import { findRuleGaps } from '../access/rules/rule-warnings.ts'
 import type { AccessRule } from '../access/rules/settings.ts'
-import { hasPath } from '../access/rules/rule-choice.ts'
+import { hasPath } from '../access/rules/rule-selection.ts'
 import { isInRange, type TcpPortSettings } from '../proxy/tcp-port-settings.ts'
 
 /** The settings that determine who can access a node's ports. */
@@ -14,23 +14,23 @@ export interface PortSettings {
     readonly insecure: boolean
     readonly gossip: { readonly bindAddr: HostPort }
   }
-  readonly proxy: PortKeys &
+  readonly proxy: PortAuthSettings &
     Partial<TcpPortSettings> & {
       readonly access: readonly AccessRule[]
       readonly redirectAddr?: HostPort | undefined
     }
-  readonly upstream: PortKeys & {
+  readonly upstream: PortAuthSettings & {
     readonly shareProxyPort?: boolean
     readonly tenants: readonly unknown[]
     readonly tenantNamespaces: boolean | undefined
   }
-  readonly admin: PortKeys & { readonly login?: { readonly clientId: string } }
+  readonly admin: PortAuthSettings & { readonly login?: { readonly clientId: string } }
   readonly acme?: { readonly dns: { readonly bindAddr: HostPort | undefined } }
   /** Rules and tenants created at runtime, in addition to those in the config file. */
-  readonly made?: { readonly rules: readonly AccessRule[]; readonly hasTenants: boolean }
+  readonly runtime?: { readonly rules: readonly AccessRule[]; readonly hasTenants: boolean }
 }
 
-interface PortKeys {
+interface PortAuthSettings {
   readonly bindAddr: HostPort
   readonly allowedOrigins?: readonly string[]
   readonly auth: AuthConfig
@@ -40,7 +40,7 @@ interface PortKeys {
 const PORTS = ['proxy', 'upstream', 'admin'] as const
 
 /** What a remote host can do on each port if the port has no authentication. */
-const OPEN_TO = {
+const OPEN_PORT_RISKS = {
   proxy: 'send requests to every endpoint',
   upstream: 'register as an upstream of every endpoint',
   admin: 'read status and metrics',
@@ -58,14 +58,14 @@ export interface ExposureWarning {
  * `cluster.secret`, any host that can reach it can join the cluster and relay requests to any
  * endpoint.
  */
-export function bypassesKeys(settings: PortSettings): boolean {
+export function gossipBypassesAuth(settings: PortSettings): boolean {
   const { secret, insecure, gossip } = settings.cluster
   if (secret.isSet || insecure || isLoopback(gossip.bindAddr.host)) return false
-  return keysOf(settings).length > 0
+  return listAuthSettings(settings).length > 0
 }
 
 /** Yields a validation error for each port that conflicts with another port. */
-export function* sharedPorts(
+export function* findPortConflicts(
   settings: PortSettings,
 ): Generator<{ readonly at: string; readonly text: string }> {
   const { redirectAddr, tcpPorts = [], tcpPortRange = '' } = settings.proxy
@@ -81,7 +81,9 @@ export function* sharedPorts(
     if (isInRange(tcpPortRange, port)) {
       yield { at: name, text: `proxy.tcp_port_range includes the port ${port} of ${name}` }
     }
-    const other = ports.slice(0, index).find((one) => one.port === port && overlap(one.host, host))
+    const other = ports
+      .slice(0, index)
+      .find((earlier) => earlier.port === port && hostsOverlap(earlier.host, host))
     if (port === 0 || other === undefined) continue
     const text = `${other.name} and ${name} cannot both listen on port ${port}; change a bind_addr`
     yield { at: name, text }
@@ -92,7 +94,7 @@ export function* sharedPorts(
  * Returns whether two bind hosts conflict. Outside Linux, a specific address and the wildcard
  * address can be bound to the same port.
  */
-function overlap(left: string, right: string): boolean {
+function hostsOverlap(left: string, right: string): boolean {
   return left === right || (process.platform === 'linux' && (left === '' || right === ''))
 }
 
@@ -100,18 +102,19 @@ function overlap(left: string, right: string): boolean {
  * Yields a validation error if the node would join a cluster while its gossip port bypasses
  * authentication.
  */
-export function* clusterMistakes(
+export function* validateClusterJoin(
   settings: PortSettings,
 ): Generator<{ readonly at: string; readonly text: string }> {
-  if (settings.cluster.join.length === 0 || !bypassesKeys(settings)) return
+  if (settings.cluster.join.length === 0 || !gossipBypassesAuth(settings)) return
   const address = formatHostPort(settings.cluster.gossip.bindAddr)
   yield {
     at: 'cluster',
     text:
-      `cluster.join needs cluster.secret when used with ${keysOf(settings).join(', ')}: ` +
-        `otherwise any host that can reach the gossip port, ${address}, can bypass ` +
-        'authentication. Set the same cluster.secret on all nodes, or set cluster.insecure if ' +
-        'no other host can reach the port',
+      'cluster.join needs cluster.secret when used with ' +
+      `${listAuthSettings(settings).join(', ')}: ` +
+      `otherwise any host that can reach the gossip port, ${address}, can bypass ` +
+      'authentication. Set the same cluster.secret on all nodes, or set cluster.insecure if ' +
+      'no other host can reach the port',
   }
 }
 
@@ -131,12 +134,14 @@ export function* openPortWarnings(settings: PortSettings): Generator<ExposureWar
     const { bindAddr } = settings[port]
     if (isLoopback(bindAddr.host) || !isOpen(settings, port)) continue
     const address = formatHostPort(bindAddr)
-    const harm = `the ${port} port is open: every host that reaches ${address} can ${OPEN_TO[port]}`
+    const risk =
+      `the ${port} port is open: every host that reaches ` +
+      `${address} can ${OPEN_PORT_RISKS[port]}`
     const text =
-      port === 'proxy' && rulesOf(settings).length > 0
-        ? `${harm} that no access rule protects; end proxy.access with a non-public rule for ` +
+      port === 'proxy' && getAccessRules(settings).length > 0
+        ? `${risk} that no access rule protects; end proxy.access with a non-public rule for ` +
           'the endpoint "*" and, if you use tenants, another for the tenant "*"'
-        : `${harm}; set ${port}.auth or ${port}.tls.client_cas, or a loopback address as ` +
+        : `${risk}; set ${port}.auth or ${port}.tls.client_cas, or a loopback address as ` +
           `${port}.bind_addr`
     yield { text, port, address }
   }
@@ -148,18 +153,18 @@ export function* openPortWarnings(settings: PortSettings): Generator<ExposureWar
  * endpoints that have no access rule of their own.
  */
 export function isOpen(settings: PortSettings, port: (typeof PORTS)[number]): boolean {
-  const hasKeys = portKeys(settings, port).length > 0
-  if (port !== 'proxy' || settings.proxy.tls.clientCas !== '') return !hasKeys
+  const hasAuth = listPortAuthSettings(settings, port).length > 0
+  if (port !== 'proxy' || settings.proxy.tls.clientCas !== '') return !hasAuth
   const { tenants, tenantNamespaces } = settings.upstream
-  const hasTenants = tenants.length > 0 || settings.made?.hasTenants === true
-  const owners = hasTenants && tenantNamespaces !== false ? ['', '*'] : ['']
-  return owners.some((tenant) => {
-    const last = rulesOf(settings).find(
+  const hasTenants = tenants.length > 0 || settings.runtime?.hasTenants === true
+  const tenantPatterns = hasTenants && tenantNamespaces !== false ? ['', '*'] : ['']
+  return tenantPatterns.some((tenant) => {
+    const catchAllRule = getAccessRules(settings).find(
       (rule) => rule.endpoint === '*' && rule.tenant === tenant && !hasPath(rule),
     )
-    return last === undefined
-      ? !hasKeys
-      : last.allow.includes('public') && last.networks.length === 0
+    return catchAllRule === undefined
+      ? !hasAuth
+      : catchAllRule.allow.includes('public') && catchAllRule.networks.length === 0
   })
 }
 
@@ -173,22 +178,24 @@ export function ruleWarnings(
 ): string[] {
   const { trustedProxies, auth } = settings.proxy
   const tenantIds = settings.upstream.tenantNamespaces === false ? [] : tenants.map(({ id }) => id)
-  const hasKeys = isAuthEnabled(auth)
-  return [...ruleGaps(rulesOf(settings), { trustedProxies, hasKeys, tenantIds })]
+  const hasAuth = isAuthEnabled(auth)
+  return [
+    ...findRuleGaps(getAccessRules(settings), { trustedProxies, hasKeys: hasAuth, tenantIds }),
+  ]
 }
 
 /** Returns the ports that accept tokens from remote hosts without TLS (RFC 6750 §5.3). */
-export function plainTokenPorts(settings: PortSettings): string[] {
+export function findPlaintextTokenPorts(settings: PortSettings): string[] {
   return PORTS.filter((port) => {
     const { bindAddr, tls } = settings[port]
     const isShared = port === 'proxy' && settings.upstream.shareProxyPort === true
-    const takesTokens = isShared || portKeys(settings, port).length > 0
-    return !isLoopback(bindAddr.host) && !hasTls(tls) && takesTokens
+    const acceptsTokens = isShared || listPortAuthSettings(settings, port).length > 0
+    return !isLoopback(bindAddr.host) && !hasTls(tls) && acceptsTokens
   })
 }
 
 /** What a web page can do on each port if the port allows all origins. */
-const OPEN_TO_PAGES = {
+const ANY_ORIGIN_RISKS = {
   proxy: "open connections to any TCP endpoint through a visitor's browser",
   upstream: "register as an upstream through a visitor's browser",
 } as const
@@ -201,10 +208,12 @@ function* originWarnings(settings: PortSettings): Generator<ExposureWarning> {
   for (const port of ['proxy', 'upstream'] as const) {
     const { bindAddr, allowedOrigins = [] } = settings[port]
     if (!allowedOrigins.includes('*')) continue
-    const limit = portKeys(settings, port).length > 0 ? ' with a token or certificate' : ''
+    const condition =
+      listPortAuthSettings(settings, port).length > 0 ? ' with a token or certificate' : ''
     const text =
-      `* in ${port}.allowed_origins: any web page can ${OPEN_TO_PAGES[port]}${limit}; list ` +
-        'the origins of your own pages instead'
+      `* in ${port}.allowed_origins: any web page can ` +
+      `${ANY_ORIGIN_RISKS[port]}${condition}; list ` +
+      'the origins of your own pages instead'
     yield { text, port, address: formatHostPort(bindAddr) }
   }
 }
@@ -217,9 +226,9 @@ function* tenantWarning({ upstream }: PortSettings): Generator<ExposureWarning> 
   if (upstream.tenants.length === 0 || upstream.tenantNamespaces !== undefined) return
   const text =
     'upstream.tenants: each tenant has its own endpoint namespace, so requests that specify ' +
-      'no tenant get 502, whereas the Go Piko routes them; set upstream.tenant_namespaces to ' +
-      'false to share all endpoints as the Go Piko does, or to true to keep them separate and ' +
-      'silence this warning'
+    'no tenant get 502, whereas the Go Piko routes them; set upstream.tenant_namespaces to ' +
+    'false to share all endpoints as the Go Piko does, or to true to keep them separate and ' +
+    'silence this warning'
   yield { text, port: 'upstream', address: formatHostPort(upstream.bindAddr) }
 }
 
@@ -227,46 +236,49 @@ function* gossipWarning(settings: PortSettings): Generator<ExposureWarning> {
   const { secret, gossip } = settings.cluster
   if (secret.isSet || isLoopback(gossip.bindAddr.host)) return
   const address = formatHostPort(gossip.bindAddr)
-  const about = { port: 'gossip', address }
+  const warning = { port: 'gossip', address }
   const advice = 'set cluster.secret, or a loopback address as cluster.gossip.bind_addr'
-  if (bypassesKeys(settings)) {
-    const keys = keysOf(settings).join(', ')
+  if (gossipBypassesAuth(settings)) {
+    const authSettings = listAuthSettings(settings).join(', ')
     const text =
       `the gossip port, ${address}, is closed to other nodes: without cluster.secret every host ` +
-      `that reaches it would get around ${keys}; ${advice}; cluster.insecure opens it`
-    yield { ...about, text }
+      `that reaches it would get around ${authSettings}; ${advice}; cluster.insecure opens it`
+    yield { ...warning, text }
   } else {
     const text =
       `the gossip port is open: every host that reaches ${address} (UDP and TCP) can join the ` +
       `cluster, register upstreams and send requests to every endpoint; ${advice}`
-    yield { ...about, text }
+    yield { ...warning, text }
   }
 }
 
 /** Returns the names of the settings that enable authentication on any port. */
-function keysOf(settings: PortSettings): string[] {
+function listAuthSettings(settings: PortSettings): string[] {
   return [
-    ...PORTS.flatMap((port) => portKeys(settings, port)),
+    ...PORTS.flatMap((port) => listPortAuthSettings(settings, port)),
     ...(settings.proxy.access.length > 0 ? ['proxy.access'] : []),
-    ...((settings.made?.rules.length ?? 0) > 0 ? ['the rules made at run time'] : []),
+    ...((settings.runtime?.rules.length ?? 0) > 0 ? ['the rules made at run time'] : []),
   ]
 }
 
 /** Returns all access rules in evaluation order. */
-export function rulesOf({ proxy, made }: PortSettings): readonly AccessRule[] {
-  return [...proxy.access, ...(made?.rules ?? [])]
+export function getAccessRules({ proxy, runtime }: PortSettings): readonly AccessRule[] {
+  return [...proxy.access, ...(runtime?.rules ?? [])]
 }
 
-export function portKeys(settings: PortSettings, port: (typeof PORTS)[number]): string[] {
+export function listPortAuthSettings(
+  settings: PortSettings,
+  port: (typeof PORTS)[number],
+): string[] {
   const { auth, tls } = settings[port]
   const hasTenants = port === 'upstream' && settings.upstream.tenants.length > 0
-  const hasMadeTenants = port === 'upstream' && settings.made?.hasTenants === true
+  const hasRuntimeTenants = port === 'upstream' && settings.runtime?.hasTenants === true
   const hasLogin = port === 'admin' && (settings.admin.login?.clientId ?? '') !== ''
   return [
     ...(isAuthEnabled(auth) ? [`${port}.auth`] : []),
     ...(hasLogin ? ['admin.login'] : []),
     ...(hasTenants ? ['upstream.tenants'] : []),
-    ...(hasMadeTenants ? ['the tenants made at run time'] : []),
+    ...(hasRuntimeTenants ? ['the tenants made at run time'] : []),
     ...(tls.clientCas === '' ? [] : [`${port}.tls.client_cas`]),
   ]
 }

@@ -100,7 +100,7 @@ test('PrimaryParts: ejects a node if a relay session to it cannot be opened', as
 test('PrimaryParts: routes datagrams and sync streams to membership, and relay streams to the relay sessions', async () => {
   const { gossipPort, membership, relays } = builtNode()
   const packet = vi.spyOn(membership, 'packet').mockReturnValue()
-  const syncAsked = vi.spyOn(membership, 'syncAsked').mockImplementation((socket) => {
+  const syncAsked = vi.spyOn(membership, 'acceptSync').mockImplementation((socket) => {
     socket.destroy()
   })
   const accepted = vi.spyOn(relays, 'accept').mockImplementation((transport) => {

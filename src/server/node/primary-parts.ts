@@ -1,36 +1,41 @@
 import { builtPages } from '../../built-pages.ts'
-import type { ValueSources } from '../../config/schema/settled-values.ts'
+import type { ValueSources } from '../../config/schema/setting-values.ts'
 import type { Logger } from '../../log/logger.ts'
 import { TcpTransport } from '../../mux/tcp-transport.ts'
 import type { LocalServer } from '../../net/edge/local-server.ts'
 import { StaticPages } from '../../net/http/static-pages.ts'
 import { isLoopback } from '../../std/host-port.ts'
-import { READ_MS } from '../../workers/worker-channel.ts'
+import { READ_TIMEOUT_MS } from '../../workers/worker-channel.ts'
 import { AdminServer } from '../admin/admin-server.ts'
 import type { NodeReport } from '../admin/status-source.ts'
 import { handler } from '../rpc/call.ts'
 import { NodeOrder } from '../rpc/node-order.ts'
 import { CertificateList } from '../certificates/certificate-list.ts'
 import type { PortAccess, PrimaryServices } from '../features/feature.ts'
-import { measureCluster } from '../membership/cluster-metrics.ts'
+import { registerClusterMetrics } from '../membership/cluster-metrics.ts'
 import { ClusterStatus } from '../membership/cluster-status.ts'
 import { StreamKind } from '../membership/gossip-port.ts'
 import { Membership, type Announcer } from '../membership/membership.ts'
-import { type Fault, ProblemList, reportOf } from '../problems/problem-list.ts'
-import { measureRecords } from '../records/record-metrics.ts'
+import { type Fault, ProblemList, toProblemReport } from '../problems/problem-list.ts'
+import { registerRecordMetrics } from '../records/record-metrics.ts'
 import type { ServerConfig } from '../settings.ts'
 import { type NodeTunnels, Rebalancer } from '../tunnels/rebalancer.ts'
 import type { WorkerPool } from '../workers/worker-pool.ts'
 import { EffectiveConfig } from './effective-config.ts'
 import { Features } from './features.ts'
 import type { NodeProcesses } from './foundation.ts'
-import { nodeReport, endpointCounts, upstreamDetails, VIEW_CALL } from './node-status.ts'
-import { openNetworks } from './open-networks.ts'
+import {
+  buildNodeReport,
+  getEndpointCounts,
+  fetchUpstreamDetails,
+  NODE_VIEW_CALL,
+} from './node-status.ts'
+import { findOpenNetworks } from './open-networks.ts'
 import { type Traffic, NodeTraffic } from './node-traffic.ts'
 import { PoolTunnels, PoolTraffic, PoolListeners } from './pool-traffic.ts'
 import { ProcessParts } from './process-parts.ts'
-import { redirectPort } from './redirect-port.ts'
-import { portAccess } from './node-summary.ts'
+import { createRedirectServer } from './redirect-port.ts'
+import { describePortAccess } from './node-summary.ts'
 
 /**
  * Builds the components of the primary process without opening any ports. If there is a `pool`, its
@@ -44,7 +49,7 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
   readonly problems = new ProblemList(() => Date.now())
   /** Why the most recent configuration reload failed, if it did. */
   reloadFailure: string | undefined
-  readonly certificates = new CertificateList(() => this.tls.listed())
+  readonly certificates = new CertificateList(() => this.tls.listCertificates())
   readonly tunnels: NodeTunnels
   readonly traffic: Traffic
   readonly rebalancer: Rebalancer
@@ -62,7 +67,7 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
     valueSources: ValueSources = new Map(),
     pool?: WorkerPool,
   ) {
-    super(config, logger, processesOf(pool))
+    super(config, logger, toNodeProcesses(pool))
     const { nodeId, table, gossipPort, relays } = this
     const membership = new Membership({
       ...this.peerHandlers,
@@ -78,18 +83,18 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
       packet: (from, bytes) => membership.packet(from, bytes),
       nodeAddresses: () => membership.peerAddresses(),
       stream: (kind, socket) => {
-        if (kind === StreamKind.sync) membership.syncAsked(socket)
+        if (kind === StreamKind.sync) membership.acceptSync(socket)
         else relays.accept(new TcpTransport(socket))
       },
     })
     relays.calls.handle(...this.records.handlers)
-    measureRecords(this.metrics, this.records)
+    registerRecordMetrics(this.metrics, this.records)
     this.problems.watch(() => this.records.faults())
     this.problems.watch(() => membership.faults())
     this.problems.watch(() => this.accessRules.faults)
     this.problems.watch(() => this.certificates.faults())
-    this.problems.watch(() => reloadFaults(this.reloadFailure))
-    this.certificates.measure(this.metrics)
+    this.problems.watch(() => getReloadFaults(this.reloadFailure))
+    this.certificates.registerMetrics(this.metrics)
     this.configuration = new EffectiveConfig(config, {
       valueSources,
       hasWorkers: pool !== undefined,
@@ -99,7 +104,7 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
     this.order = new NodeOrder({
       nodeId,
       nodes: () => table.nodes(),
-      startOf: (id) => membership.core?.cluster.node(id)?.generation,
+      getStartMs: (id) => membership.core?.cluster.node(id)?.generation,
     })
     this.tunnels = pool === undefined ? this.upstream.tunnels : new PoolTunnels(pool)
     this.traffic =
@@ -118,19 +123,19 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
   }
 
   portAccess(): readonly PortAccess[] {
-    return portAccess(this.exposure.settings)
+    return describePortAccess(this.exposure.settings)
   }
 
   drain(): () => void {
     const { admin, traffic, membership, tunnels } = this
-    admin.draining()
+    admin.markDraining()
     traffic.leave()
-    membership.tellLeaving()
+    membership.announceDraining()
     tunnels.redial({ reason: 'node-drains' })
     return () => {
-      membership.tellStaying()
+      membership.announceServing()
       traffic.stay()
-      admin.ready()
+      admin.markReady()
     }
   }
 
@@ -139,9 +144,9 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
   }
 
   private buildRedirectPort(): LocalServer {
-    return redirectPort({
+    return createRedirectServer({
       ...this.limits.forPort('proxy', true),
-      proxy: () => this.configuration.inForce.proxy,
+      proxy: () => this.configuration.effective.proxy,
       proxyPort: () => this.proxy.port,
       keyAuthorizationOf: (name, token) => this.tls.challenges?.keyAuthorizationOf(name, token),
     })
@@ -150,34 +155,35 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
   private buildAdminPort(): AdminServer {
     const { config, metrics, limits, tls, authentication, webPages, table, membership } = this
     const status = new ClusterStatus(table, membership)
-    measureCluster(metrics, { status, membership, gossipPort: this.gossipPort })
-    const report = async (): Promise<NodeReport> => ({
-      ...nodeReport(this.exposure.settings, this),
-      open_networks: await openNetworks(this.exposure.settings, this),
-      problems: this.problems.current().map(reportOf),
+    registerClusterMetrics(metrics, { status, membership, gossipPort: this.gossipPort })
+    const buildReport = async (): Promise<NodeReport> => ({
+      ...buildNodeReport(this.exposure.settings, this),
+      open_networks: await findOpenNetworks(this.exposure.settings, this),
+      problems: this.problems.current().map(toProblemReport),
     })
     this.relays.calls.handle(
-      handler(VIEW_CALL, async () => ({ report: await report(), nodes: status.nodes() })),
+      handler(NODE_VIEW_CALL, async () => ({ report: await buildReport(), nodes: status.nodes() })),
     )
     return new AdminServer({
       nodeId: this.nodeId,
       operations: this.features.operations,
       status: {
-        nodeReport: report,
-        viewOf: async (id) => this.calls.call(id, VIEW_CALL, null).catch(() => undefined),
-        upstreamEndpoints: () => endpointCounts(table.localNode),
-        upstreamDetails: async () => upstreamDetails(this.calls, this.nodeId),
+        nodeReport: buildReport,
+        fetchNodeView: async (id) =>
+          this.calls.call(id, NODE_VIEW_CALL, null).catch(() => undefined),
+        upstreamEndpoints: () => getEndpointCounts(table.localNode),
+        upstreamDetails: async () => fetchUpstreamDetails(this.calls, this.nodeId),
         cluster: status,
       },
       metrics,
       guard: limits.forPort('admin').guard,
-      balancers: () => this.configuration.inForce.proxy,
+      balancers: () => this.configuration.effective.proxy,
       logger: this.logger.child('admin'),
       security: tls.security('admin'),
       forwardTls: () => tls.forward,
       gate: authentication.admin,
       login: this.features.adminLogin,
-      isOwnHost: webPages.isAdminHost,
+      isAllowedHost: webPages.isAdminHost,
       isLoopbackPort: isLoopback(config.admin.bindAddr.host),
       isIsolated: this.isIsolated,
       openMetrics: config.admin.openMetrics,
@@ -190,17 +196,19 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
  * Returns the hooks that hand connections to workers and collect their RPC results, if there are
  * workers.
  */
-function processesOf(pool: WorkerPool | undefined): NodeProcesses {
+function toNodeProcesses(pool: WorkerPool | undefined): NodeProcesses {
   if (pool === undefined) return {}
   return {
     take: pool.take,
-    askWorkers: async (name, body) => pool.workers.ask('call', { name, body }, READ_MS),
+    callWorkers: async (name, body) =>
+      pool.workers.request('call', { name, body }, READ_TIMEOUT_MS),
   }
 }
 
-function reloadFaults(reason: string | undefined): Fault[] {
+function getReloadFaults(reason: string | undefined): Fault[] {
   if (reason === undefined) return []
   const text = `The previous settings, keys and certificates are still in effect: ${reason}.`
-  const remedy = "Before restarting, fix the contents or permissions of the file named in the node's log."
+  const remedy =
+    "Before restarting, fix the contents or permissions of the file named in the node's log."
   return [{ code: 'config-not-reloaded', text, remedy }]
 }

@@ -2,8 +2,8 @@ import { AccessLog } from '../../log/access-log.ts'
 import type { Logger } from '../../log/logger.ts'
 import { ConnectionMetrics } from '../../metrics/connection-metrics.ts'
 import { oncePerMicrotask } from '../../net/loop/once-per-microtask.ts'
-import { ListenerChoices } from '../balancing/listener-choices.ts'
-import { ListenerNotices } from '../balancing/listener-notices.ts'
+import { ListenerSelectors } from '../balancing/listener-selectors.ts'
+import { ListenerAdvertiser } from '../balancing/listener-advertiser.ts'
 import { SessionTags } from '../balancing/session-tags.ts'
 import { Database } from '../database/database.ts'
 import type { NodeServices } from '../features/feature.ts'
@@ -12,7 +12,7 @@ import type { MembershipEventsOptions } from '../membership/membership-events.ts
 import type { Announcer } from '../membership/membership.ts'
 import { AccessControl } from '../access/access-control.ts'
 import { TrustedProxies } from '../access/client-address.ts'
-import { LINK_FILTER } from '../access/links.ts'
+import { LINK_FILTER } from '../access/share-links.ts'
 import { OpenConnections } from '../access/open-connections.ts'
 import { RuleRates } from '../access/rules/rule-rates.ts'
 import { ProxyPort } from '../proxy/proxy-port.ts'
@@ -20,15 +20,15 @@ import { RequestTelemetry } from '../proxy/request-telemetry.ts'
 import { SYSTEM_TIMERS } from '../../net/loop/timers.ts'
 import { RecordStore } from '../records/record-store.ts'
 import { RecordFiles } from '../records/record-files.ts'
-import { RetryAllowance } from '../routing/retry-budget.ts'
+import { RetryBudget } from '../routing/retry-budget.ts'
 import type { ServerConfig } from '../settings.ts'
 import { ClaimedHosts } from '../tunnels/claimed-hosts.ts'
 import { Placement } from '../tunnels/placement.ts'
 import { hasMostTunnels } from '../tunnels/rebalancer.ts'
 import { PublicUrls } from '../tunnels/public-urls.ts'
-import { agentHostOf } from '../tunnels/agent-host.ts'
-import { TcpNotices } from '../tunnels/tcp-notices.ts'
-import { TlsNotices } from '../tunnels/tls-notices.ts'
+import { getAgentHost } from '../tunnels/agent-host.ts'
+import { TcpEndpointAdvertiser } from '../tunnels/tcp-endpoint-advertiser.ts'
+import { TlsEndpointAdvertiser } from '../tunnels/tls-endpoint-advertiser.ts'
 import { UpstreamPort } from '../tunnels/upstream-port.ts'
 import type { Features } from './features.ts'
 import type { NodeProcesses } from './foundation.ts'
@@ -47,15 +47,15 @@ export abstract class ProcessParts extends Routing implements NodeServices {
   /** Advertises this process's endpoints and other gossip keys to the cluster. */
   abstract readonly announcer: Announcer
   abstract readonly features: Features
-  private readonly ownKeys: Pick<Announcer, 'advertise' | 'withdraw'> = {
+  private readonly localAnnouncer: Pick<Announcer, 'advertise' | 'withdraw'> = {
     advertise: (key, value) => this.announcer.advertise(key, value),
     withdraw: (key) => this.announcer.withdraw(key),
   }
-  readonly notices = new ListenerNotices({
+  readonly listenerAdvertiser = new ListenerAdvertiser({
     registry: this.registry,
     balancingRules: this.balancingRules,
     table: this.table,
-    membership: this.ownKeys,
+    membership: this.localAnnouncer,
   })
   private readonly claimedHosts = new ClaimedHosts({
     advertise: (host, routeKey) => this.announcer.advertiseHost(host, routeKey),
@@ -64,18 +64,18 @@ export abstract class ProcessParts extends Routing implements NodeServices {
     logger: this.logger.child('upstream'),
   })
   /** The host name that listeners use to register through the proxy port. */
-  agentHost = agentHostOf(this.config)
+  agentHost = getAgentHost(this.config)
   /** The current value of `grace_period`. */
   gracePeriodMs = this.config.gracePeriodMs
   readonly placement = new Placement(
     this.nodeId,
-    () => this.table.stayingCount,
+    () => this.table.activeNodeCount,
     () => hasMostTunnels(this.table),
   )
   readonly upstream = this.buildUpstreamPort()
   readonly database = this.buildDatabase()
   readonly records = this.buildRecords()
-  readonly retryAllowance = new RetryAllowance(this.metrics)
+  readonly retryBudget = new RetryBudget(this.metrics)
   readonly telemetry = new RequestTelemetry({
     metrics: this.metrics,
     accessLog: new AccessLog(this.logger.child('proxy.access'), this.config.proxy.accessLog),
@@ -92,48 +92,64 @@ export abstract class ProcessParts extends Routing implements NodeServices {
   /** Handlers for the peer changes that affect these components. */
   protected readonly peerHandlers: Omit<MembershipEventsOptions, 'logger'> = {
     table: this.table,
-    appeared: (routeKey) => this.router.appeared(routeKey),
-    hostClaimed: (host) => this.claimedHosts.check(host),
-    opened: () => this.upstream.tunnels.redial({ reason: 'peer-joined' }),
-    gone: (id) => this.relays.drop(id),
+    onEndpointAvailable: (routeKey) => this.router.appeared(routeKey),
+    onHostClaimChanged: (host) => this.claimedHosts.check(host),
+    onPeerReady: () => this.upstream.tunnels.redial({ reason: 'peer-joined' }),
+    onPeerGone: (id) => this.relays.drop(id),
   }
 
-  readonly endRefusedTunnels = oncePerMicrotask(() => {
+  readonly closeRejectedTunnels = oncePerMicrotask(() => {
     const { policies, upstream, logger } = this
-    const refused = [...upstream.tunnels.all()].filter(
-      ({ routeKey }) => policies.listenerRefusal(routeKey) !== undefined,
+    const rejected = [...upstream.tunnels.all()].filter(
+      ({ routeKey }) => policies.checkListener(routeKey) !== undefined,
     )
-    for (const tunnel of refused) tunnel.end()
-    if (refused.length === 0) return
+    for (const tunnel of rejected) tunnel.end()
+    if (rejected.length === 0) return
     const text = 'closed tunnels of endpoints that reject listeners'
-    logger.child('upstream').info(text, { tunnels: refused.length })
+    logger.child('upstream').info(text, { tunnels: rejected.length })
   })
 
   /** Subscribes the components to changes in routing state. */
   constructor(config: ServerConfig, logger: Logger, processes: NodeProcesses) {
     super(config, logger, processes)
-    const { registry, table, router, balancingRules, policies, notices, ownKeys: membership } = this
-    const tlsNotices = new TlsNotices({ registry, membership, lingerMs: config.proxy.holdMs })
-    const tcpNotices = new TcpNotices({ registry, membership, processCount: this.processCount })
+    const {
+      registry,
+      table,
+      router,
+      balancingRules,
+      policies,
+      listenerAdvertiser,
+      localAnnouncer: membership,
+    } = this
+    const tlsAdvertiser = new TlsEndpointAdvertiser({
+      registry,
+      membership,
+      lingerMs: config.proxy.holdMs,
+    })
+    const tcpAdvertiser = new TcpEndpointAdvertiser({
+      registry,
+      membership,
+      processCount: this.processCount,
+    })
     // Advertise each endpoint's local upstream count, and resume requests that are waiting for it.
     registry.watch((routeKey, upstreamCount) => {
       // Advertise listeners before the endpoint and withdraw them after it, so that the endpoint's
       // affinity is known for as long as it has upstreams.
-      const updateTraits = (): void => {
-        notices.update(routeKey)
-        tcpNotices.update(routeKey)
+      const updateAdvertisers = (): void => {
+        listenerAdvertiser.update(routeKey)
+        tcpAdvertiser.update(routeKey)
       }
-      if (upstreamCount > 0) updateTraits()
-      tlsNotices.update(routeKey)
+      if (upstreamCount > 0) updateAdvertisers()
+      tlsAdvertiser.update(routeKey)
       this.announcer.advertiseEndpoint(routeKey, upstreamCount)
-      if (upstreamCount === 0) updateTraits()
+      if (upstreamCount === 0) updateAdvertisers()
       else router.appeared(routeKey)
     })
     // Requests may be waiting for their session's listener. Also, one listener's balancing
     // requirements affect the endpoint's other listeners.
     table.listeners.watch((routeKey) => {
       policies.changed(routeKey)
-      notices.update(routeKey)
+      listenerAdvertiser.update(routeKey)
       router.appeared(routeKey)
     })
     table.tlsEndpoints.watch((routeKey) => policies.changed(routeKey))
@@ -163,7 +179,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
       tenants,
       graceMs: () => this.gracePeriodMs,
       placement: this.placement,
-      caseVariants: (prefix, endpointId) => this.table.caseVariants(prefix, endpointId),
+      caseVariants: (prefix, endpointId) => this.table.findCaseVariants(prefix, endpointId),
       claimedHosts: this.claimedHosts,
       tenantHosts: { get: (id) => tenants.get(id)?.hosts },
       emit: (event) => this.events.emit(event),
@@ -176,9 +192,9 @@ export abstract class ProcessParts extends Routing implements NodeServices {
         publicUrl: config.proxy.publicUrl,
         tenants,
       }),
-      uncertified: (listener) => this.tls.uncertified(listener),
+      uncertified: (listener) => this.tls.findUncertifiedHosts(listener),
       agentHost: () => this.agentHost,
-      passesTls: config.proxy.tls.passthrough !== 'off',
+      isPassthroughEnabled: config.proxy.tls.passthrough !== 'off',
       proxyTimeoutMs: config.proxy.timeoutMs,
       limits: config.upstream.limits,
       ...this.limits.forPort('upstream'),
@@ -189,19 +205,19 @@ export abstract class ProcessParts extends Routing implements NodeServices {
 
   private buildAccessControl(): AccessControl {
     const { authentication, table, router, processCount } = this
-    const takesLinks = this.config.proxy.links
-    if (takesLinks) this.policies.add(() => LINK_FILTER)
+    const areLinksEnabled = this.config.proxy.links
+    if (areLinksEnabled) this.policies.add(() => LINK_FILTER)
     return new AccessControl({
-      takesLinks,
+      areLinksEnabled,
       gate: authentication.proxy,
       revoked: authentication.revoked,
       policies: this.policies,
       quotas: this.quotas,
       tenants: this.tenants,
-      endpointOfLabel: (prefix, label) => table.endpointOfLabel(prefix, label, performance.now()),
+      endpointOfLabel: (prefix, label) => table.resolveHostLabel(prefix, label, performance.now()),
       mayServeHttp: (routeKey) => table.mayServeHttp(routeKey),
       hosts: this.hosts,
-      ownHosts: this.ownHosts,
+      internalHosts: this.internalHosts,
       methods: this.accessRules.methods,
       rates: new RuleRates({ processCount, isServed: (routeKey) => router.isServed(routeKey) }),
     })
@@ -216,10 +232,10 @@ export abstract class ProcessParts extends Routing implements NodeServices {
       upstreams: this.router,
       agentHost: () => this.agentHost,
       upstreamPort: this.upstream,
-      choices: new ListenerChoices({ listeners: table.listeners, tags }),
+      selectors: new ListenerSelectors({ listeners: table.listeners, tags }),
       policies: this.policies,
       tracer: this.tracing?.requests,
-      retryAllowance: this.retryAllowance,
+      retryBudget: this.retryBudget,
       origins: this.webPages.proxy,
       access: this.access,
       openConnections: this.openConnections,

@@ -2,17 +2,20 @@ import type { LocalRequest } from '../../net/edge/local-request.ts'
 import { LocalServer } from '../../net/edge/local-server.ts'
 import { badRequest, type LocalReply } from '../../net/http/local-reply.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
-import { hostNameOf, isHostOrWildcard } from '../../std/host-name.ts'
+import { normalizeHost, isHostOrWildcard } from '../../std/host-name.ts'
 import { isIpAddress } from '../../std/host-port.ts'
-import { type Balancers, balancerHeaders } from '../admin/balancer-headers.ts'
+import {
+  type LoadBalancerSettings,
+  optionalProxyProtocol,
+} from '../admin/optional-proxy-protocol.ts'
 import type { PortBounds } from '../limits/node-limits.ts'
 import { httpChallengeReply } from './http-challenge.ts'
 
-const HEAD_MS = 10_000
+const HEAD_TIMEOUT_MS = 10_000
 
 export interface RedirectPortOptions extends Pick<PortBounds, 'guard' | 'exceeded'> {
   /** Returns the current proxy port settings. */
-  readonly proxy: () => Balancers & { readonly publicUrl: string }
+  readonly proxy: () => LoadBalancerSettings & { readonly publicUrl: string }
   /** Returns the proxy port number, which is used if `public_url` is not set. */
   readonly proxyPort: () => number
   /** Returns the key authorization for a pending ACME HTTP-01 challenge (RFC 8555 §8.3). */
@@ -24,37 +27,38 @@ export interface RedirectPortOptions extends Pick<PortBounds, 'guard' | 'exceede
  * all other requests to HTTPS. Unknown challenges are also redirected, since they may belong to an
  * upstream service.
  */
-export function redirectPort(options: RedirectPortOptions): LocalServer {
+export function createRedirectServer(options: RedirectPortOptions): LocalServer {
   const { guard, exceeded, proxy } = options
-  const introduce = balancerHeaders(proxy, HEAD_MS)
+  const resolveClient = optionalProxyProtocol(proxy, HEAD_TIMEOUT_MS)
   return new LocalServer({
     name: 'redirect',
-    timeoutMs: HEAD_MS,
+    timeoutMs: HEAD_TIMEOUT_MS,
     guard: {
-      attach: (server, silenceMs) => guard.attach(server, silenceMs, introduce),
-      shareOf: guard.shareOf,
+      attach: (server, silenceMs) => guard.attach(server, silenceMs, resolveClient),
+      getQuota: guard.getQuota,
       close: () => guard.close(),
     },
     handler: {
-      respond: (request) => responseTo(request, options),
-      malformed: (socket) => guard.sentMalformed(socket),
-      late: (socket) => exceeded.note('proxy.http.read_header_timeout', peerAddress(socket)),
-      endless: (socket) => guard.ban(peerAddress(socket)),
+      respond: (request) => buildReply(request, options),
+      malformed: (socket) => guard.recordMalformedHead(socket),
+      headTimedOut: (socket) =>
+        exceeded.record('proxy.http.read_header_timeout', peerAddress(socket)),
+      headFlooded: (socket) => guard.ban(peerAddress(socket)),
     },
   })
 }
 
-function responseTo({ url, headers }: LocalRequest, options: RedirectPortOptions): LocalReply {
-  const name = hostNameOf(headers.host ?? '')
-  if (!isHost(name)) return badRequest('invalid host')
+function buildReply({ url, headers }: LocalRequest, options: RedirectPortOptions): LocalReply {
+  const name = normalizeHost(headers.host ?? '')
+  if (!isValidHost(name)) return badRequest('invalid host')
   if (!url.startsWith('/')) return badRequest('invalid target')
   const challenge = httpChallengeReply({ host: name, target: url }, options)
   if (challenge !== undefined) return challenge
   const fields = { Location: `https://${name}${portSuffix(options)}${url}` }
-  return { status: 308, error: '', kind: 'empty', fields }
+  return { status: 308, error: '', kind: 'empty', headers: fields }
 }
 
-function isHost(name: string): boolean {
+function isValidHost(name: string): boolean {
   const address = /^\[(.+)\]$/.exec(name)?.[1]
   if (address !== undefined) return /^[\da-f:.]+$/.test(address) && isIpAddress(address)
   return isHostOrWildcard(name) && !name.startsWith('*')

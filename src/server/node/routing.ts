@@ -4,7 +4,7 @@ import { BalancingRules } from '../balancing/balancing-rules.ts'
 import { NodeCalls } from '../rpc/node-calls.ts'
 import { GossipPort, StreamKind } from '../membership/gossip-port.ts'
 import { KeyRing } from '../membership/key-ring.ts'
-import type { OwnHost } from '../access/access-method.ts'
+import type { InternalHostHandler } from '../access/access-method.ts'
 import { AccessRules } from '../access/rules/access-rules.ts'
 import { EndpointPolicies } from '../access/endpoint-policy.ts'
 import { HostDirectory } from '../hosts/host-directory.ts'
@@ -12,8 +12,8 @@ import { PublicOrigins } from '../hosts/public-origins.ts'
 import { RelaySessions } from '../relay/relay-sessions.ts'
 import { Router } from '../routing/router.ts'
 import { EndpointRegistry } from '../upstreams/registry.ts'
-import { WorkerChoice } from '../workers/worker-choice.ts'
-import { ExposureWatch } from './exposure-watch.ts'
+import { WorkerSelector } from '../workers/worker-selector.ts'
+import { ExposureMonitor } from './exposure-monitor.ts'
 import { Foundation } from './foundation.ts'
 
 /**
@@ -21,9 +21,9 @@ import { Foundation } from './foundation.ts'
  * chooses between them.
  */
 export class Routing extends Foundation {
-  readonly registry = EndpointRegistry.measured(this.metrics)
+  readonly registry = EndpointRegistry.withMetrics(this.metrics)
   readonly gossipPort = new GossipPort({
-    keys: KeyRing.configured(this.config.cluster),
+    keys: KeyRing.fromConfig(this.config.cluster),
     limits: this.limits.forGossip(),
     youngGc: this.youngGc,
     handOver:
@@ -32,7 +32,7 @@ export class Routing extends Foundation {
   readonly table: ClusterTable = new ClusterTable(
     this.nodeId,
     { random: Math.random, inFlight: (id) => this.relays.inFlight(id) },
-    { ...DEFAULT_CLUSTER_TABLE, disappearedMemoryMs: this.config.proxy.holdMs },
+    { ...DEFAULT_CLUSTER_TABLE, disappearedTtlMs: this.config.proxy.holdMs },
   )
   readonly relays = this.buildRelays()
   readonly router = new Router({
@@ -47,18 +47,20 @@ export class Routing extends Foundation {
     table: this.table,
     sessions: this.relays,
     budget: this.limits.budget,
-    runOwn: this.processes.callPrimary ?? (async (name, body) => this.runCall(name, body)),
+    runLocal: this.processes.callPrimary ?? (async (name, body) => this.runCall(name, body)),
   })
-  readonly hosts = new HostDirectory(this.config.proxy.hosts, (name) => this.table.claimantOf(name))
-  readonly ownHosts: OwnHost[] = []
+  readonly hosts = new HostDirectory(this.config.proxy.hosts, (name) =>
+    this.table.findEndpointByHost(name),
+  )
+  readonly internalHosts: InternalHostHandler[] = []
   readonly publicOrigins = new PublicOrigins({
     publicUrl: this.config.proxy.publicUrl,
     hosts: this.hosts,
     tenants: this.tenants,
-    tenantOf: (host) => this.authentication.proxy.tenantOf(host),
+    findTenantByHost: (host) => this.authentication.proxy.findTenantByHost(host),
   })
   readonly accessRules = new AccessRules(this.config.proxy.access)
-  readonly exposure: ExposureWatch = new ExposureWatch(this.config, this)
+  readonly exposure: ExposureMonitor = new ExposureMonitor(this.config, this)
   readonly balancingRules = new BalancingRules(this.config.proxy)
   readonly policies = new EndpointPolicies({
     table: this.table,
@@ -74,7 +76,7 @@ export class Routing extends Foundation {
 
   private buildRelays(): RelaySessions {
     const { config, registry, table, gossipPort, limits } = this
-    const { forwardCall, askWorkers, dialWorker } = this.processes
+    const { forwardCall, callWorkers, dialWorker } = this.processes
     const relays = new RelaySessions({
       nodeId: this.nodeId,
       runtime: this.runtime,
@@ -88,17 +90,17 @@ export class Routing extends Foundation {
       budget: limits.budget,
       windowBytesMax: config.stream.maxWindowSize,
       outageTimeoutMs: config.stream.outageTimeoutMs,
-      limited: limits.noteEnd,
+      limited: limits.recordSessionLimit,
       isAuthenticated: config.cluster.secret.isSet,
       tracer: this.tracing?.relays,
       workers: {
         forwardCall,
-        askWorkers,
-        choice: dialWorker && new WorkerChoice({ registry, table: () => table }),
+        callWorkers,
+        selector: dialWorker && new WorkerSelector({ registry, table: () => table }),
       },
     })
     // Temporarily eject a node when the session to it is lost.
-    relays.watchLost((id) => table.ejections.failed(id, performance.now()))
+    relays.watchLost((id) => table.ejections.recordFailure(id, performance.now()))
     return relays
   }
 }

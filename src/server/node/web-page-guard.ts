@@ -14,30 +14,30 @@ export class WebPageGuard {
 
   constructor(config: ServerConfig, refusals: RefusalCounts) {
     this.refusals = refusals
-    const check = (port: 'proxy' | 'upstream') =>
+    const createOriginCheck = (port: 'proxy' | 'upstream') =>
       new OriginCheck({
         allowed: config[port].allowedOrigins,
         setting: `${port}.allowed_origins`,
-        hosts: new HostNames([], ownHosts(config)),
-        refused: () => refusals.with(port, 'foreign-origin').inc(),
+        hosts: new HostNames([], getConfiguredHosts(config)),
+        onRejected: () => refusals.with(port, 'foreign-origin').inc(),
       })
-    this.proxy = check('proxy')
-    this.upstream = check('upstream')
-    this.adminHosts = new HostNames(config.admin.hosts, ownHosts(config))
+    this.proxy = createOriginCheck('proxy')
+    this.upstream = createOriginCheck('upstream')
+    this.adminHosts = new HostNames(config.admin.hosts, getConfiguredHosts(config))
   }
 
   /** Applies the allowlists from a reloaded configuration. */
   reload(config: ServerConfig): void {
     this.proxy.configure(config.proxy.allowedOrigins)
     this.upstream.configure(config.upstream.allowedOrigins)
-    this.adminHosts = new HostNames(config.admin.hosts, ownHosts(config))
+    this.adminHosts = new HostNames(config.admin.hosts, getConfiguredHosts(config))
   }
 
   /** Returns whether `host` is allowed on the admin port, and counts the rejection if it is not. */
   readonly isAdminHost = (host: string): boolean => {
-    const isOwn = this.adminHosts.includes(host)
-    if (!isOwn) this.refusals.with('admin', 'foreign-host').inc()
-    return isOwn
+    const isAllowed = this.adminHosts.includes(host)
+    if (!isAllowed) this.refusals.with('admin', 'foreign-host').inc()
+    return isAllowed
   }
 }
 
@@ -45,7 +45,7 @@ export class WebPageGuard {
  * Returns the hosts of the bind and advertise addresses. Other nodes use these names to forward
  * status requests.
  */
-function ownHosts({ proxy, upstream, admin }: ServerConfig): string[] {
+function getConfiguredHosts({ proxy, upstream, admin }: ServerConfig): string[] {
   return [proxy, upstream, admin].flatMap(({ bindAddr, advertiseAddr }) =>
     [bindAddr, advertiseAddr].flatMap((address) => (address === undefined ? [] : [address.host])),
   )

@@ -10,7 +10,7 @@ import { NodeTraffic } from './node-traffic.ts'
 import { ProcessParts } from './process-parts.ts'
 
 /** The callbacks that a worker uses to communicate with the primary process. */
-export interface PrimaryLinks extends NodeProcesses {
+export interface PrimaryCallbacks extends NodeProcesses {
   readonly keysChanged: (changes: readonly KeyChange[]) => void
 }
 
@@ -22,12 +22,12 @@ export class WorkerParts extends ProcessParts {
   /** Applies the membership events forwarded by the primary process to the routing table. */
   readonly peerEvents: MembershipEvents
 
-  constructor(config: ServerConfig, logger: Logger, primary: PrimaryLinks) {
+  constructor(config: ServerConfig, logger: Logger, primary: PrimaryCallbacks) {
     super(config, logger, primary)
     this.announcer = new WorkerAnnouncer(this.table, primary.keysChanged)
     // Log at debug level, because the primary process already logs these events.
-    const gossip = logger.child('gossip')
-    const debug: Logger['debug'] = (...line) => gossip.debug(...line)
+    const gossipLogger = logger.child('gossip')
+    const debug: Logger['debug'] = (...line) => gossipLogger.debug(...line)
     this.peerEvents = new MembershipEvents({ ...this.peerHandlers, logger: { info: debug, debug } })
   }
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { OF_CODE_MAX, ProblemList, TEXT_CHARACTERS_MAX } from './problem-list.ts'
+import { FAULTS_PER_CODE_MAX, ProblemList, TEXT_LENGTH_MAX } from './problem-list.ts'
 
 const DISK = { code: 'disk-unwritable', text: 'full', remedy: 'free space' }
 const rules = (count) =>
@@ -37,22 +37,22 @@ test('ProblemList: reading the current problems does not consume pending changes
 
 test('ProblemList: summarizes faults beyond the per-code limit without hiding other codes', () => {
   const { world, list } = scene()
-  world.faults = rules(OF_CODE_MAX)
+  world.faults = rules(FAULTS_PER_CODE_MAX)
   expect(list.current().map(({ subject }) => subject)).toEqual(world.faults.map((f) => f.subject))
-  world.faults = [...rules(OF_CODE_MAX + 1), DISK]
-  expect(list.current().slice(OF_CODE_MAX)).toMatchObject([
+  world.faults = [...rules(FAULTS_PER_CODE_MAX + 1), DISK]
+  expect(list.current().slice(FAULTS_PER_CODE_MAX)).toMatchObject([
     { code: 'invalid-rule', text: '1 more of this kind', remedy: DISK.remedy },
     DISK,
   ])
   list.takeChanges()
   world.faults = [...rules(10_000), DISK]
-  expect(list.current()).toHaveLength(OF_CODE_MAX + 2)
+  expect(list.current()).toHaveLength(FAULTS_PER_CODE_MAX + 2)
   expect(list.takeChanges()).toEqual({ raised: [], cleared: [] })
 })
 
 test('ProblemList: truncates a description that exceeds the length limit', () => {
   const { world, list } = scene()
-  const longest = 'x'.repeat(TEXT_CHARACTERS_MAX)
+  const longest = 'x'.repeat(TEXT_LENGTH_MAX)
   world.faults = [{ ...DISK, text: longest, remedy: `${longest}x` }]
   expect(list.current()).toMatchObject([{ text: longest, remedy: `${longest}…` }])
 })

@@ -1,9 +1,11 @@
 /** All problem codes and their descriptions. Alerts and programs depend on the codes. */
 export const PROBLEM_CODES = {
   uninformed: "The node is serving without having synced the cluster's records.",
-  isolated: 'Other nodes are alive but no datagrams reach the gossip port, so the node is not ready.',
+  isolated:
+    'Other nodes are alive but no datagrams reach the gossip port, so the node is not ready.',
   'invalid-rule': 'A stored access rule is invalid and denies all requests.',
-  'port-unavailable': 'A TCP port cannot be bound, or a statically configured one denies all clients.',
+  'port-unavailable':
+    'A TCP port cannot be bound, or a statically configured one denies all clients.',
   'config-not-reloaded': 'A changed configuration, key or certificate file has not been applied.',
   'disk-unwritable': 'The node cannot write to its `state_dir`.',
   'database-unwritable': 'The `state_url` database is unavailable or is rejecting writes.',
@@ -43,7 +45,13 @@ export interface ProblemReport {
   readonly since: string
 }
 
-export function reportOf({ code, subject = '', text, remedy, sinceMs }: Problem): ProblemReport {
+export function toProblemReport({
+  code,
+  subject = '',
+  text,
+  remedy,
+  sinceMs,
+}: Problem): ProblemReport {
   return { code, subject, text, remedy, since: new Date(sinceMs).toISOString() }
 }
 
@@ -51,9 +59,9 @@ export function reportOf({ code, subject = '', text, remedy, sinceMs }: Problem)
 export type FaultSource = () => readonly Fault[]
 
 /** The limit applies per code, so that a flood of one kind of problem cannot hide others. */
-export const OF_CODE_MAX = 20
+export const FAULTS_PER_CODE_MAX = 20
 /** Problem descriptions are truncated because they may quote errors from other programs. */
-export const TEXT_CHARACTERS_MAX = 1_000
+export const TEXT_LENGTH_MAX = 1_000
 
 /**
  * The node's current problems. The list polls its sources: a component raises a problem by
@@ -65,7 +73,7 @@ export class ProblemList {
   /** Current problems, keyed by code and subject. */
   private problems = new Map<string, Problem>()
   /** Snapshot of `problems` at the last call to `takeChanges`. */
-  private told = this.problems
+  private reported = this.problems
 
   constructor(dateMs: () => number) {
     this.dateMs = dateMs
@@ -76,15 +84,15 @@ export class ProblemList {
   }
 
   current(): readonly Problem[] {
-    const before = this.problems
+    const previous = this.problems
     this.problems = new Map()
-    for (const fault of bounded(this.sources.flatMap((source) => source()))) {
+    for (const fault of limitPerCode(this.sources.flatMap((source) => source()))) {
       const id = `${fault.code} ${fault.subject ?? ''}`
       this.problems.set(id, {
         ...fault,
-        text: shortened(fault.text),
-        remedy: shortened(fault.remedy),
-        sinceMs: before.get(id)?.sinceMs ?? this.dateMs(),
+        text: truncate(fault.text),
+        remedy: truncate(fault.remedy),
+        sinceMs: previous.get(id)?.sinceMs ?? this.dateMs(),
       })
     }
     return [...this.problems.values()]
@@ -93,27 +101,29 @@ export class ProblemList {
   /** Returns the problems raised and cleared since the last call. */
   takeChanges(): { readonly raised: readonly Problem[]; readonly cleared: readonly Problem[] } {
     this.current()
-    const { told, problems } = this
-    this.told = problems
-    return { raised: without(problems, told), cleared: without(told, problems) }
+    const { reported, problems } = this
+    this.reported = problems
+    return { raised: difference(problems, reported), cleared: difference(reported, problems) }
   }
 }
 
 /** Keeps the first faults of each code, and replaces the rest with one entry that counts them. */
-function bounded(faults: readonly Fault[]): Fault[] {
+function limitPerCode(faults: readonly Fault[]): Fault[] {
   return [...new Set(faults.map(({ code }) => code))].flatMap((code) => {
-    const all = faults.filter((fault) => fault.code === code)
-    const next = all[OF_CODE_MAX]
-    if (next === undefined) return all
-    const text = `${all.length - OF_CODE_MAX} more of this kind`
-    return all.slice(0, OF_CODE_MAX).concat({ code, subject: '…', text, remedy: next.remedy })
+    const sameCode = faults.filter((fault) => fault.code === code)
+    const firstOmitted = sameCode[FAULTS_PER_CODE_MAX]
+    if (firstOmitted === undefined) return sameCode
+    const text = `${sameCode.length - FAULTS_PER_CODE_MAX} more of this kind`
+    return sameCode
+      .slice(0, FAULTS_PER_CODE_MAX)
+      .concat({ code, subject: '…', text, remedy: firstOmitted.remedy })
   })
 }
 
-function shortened(text: string): string {
-  return text.length <= TEXT_CHARACTERS_MAX ? text : `${text.slice(0, TEXT_CHARACTERS_MAX)}…`
+function truncate(text: string): string {
+  return text.length <= TEXT_LENGTH_MAX ? text : `${text.slice(0, TEXT_LENGTH_MAX)}…`
 }
 
-function without(all: Map<string, Problem>, others: Map<string, Problem>): Problem[] {
+function difference(all: Map<string, Problem>, others: Map<string, Problem>): Problem[] {
   return [...all].filter(([id]) => !others.has(id)).map(([, problem]) => problem)
 }

@@ -17,13 +17,13 @@ function limited(connectionsMax = 10) {
   const noted = new Set()
   const crowding = new Set()
   const limits = new ClientLimits({
-    budget: { isCrowding: (address) => crowding.has(address) },
-    exceeded: { note: (limit) => noted.add(limit) },
+    budget: { isThrottled: (address) => crowding.has(address) },
+    exceeded: { record: (limit) => noted.add(limit) },
     isExempt: (address) => address === EXEMPT,
     connectionsMax: () => connectionsMax,
   })
   const ask = (address, value = '') => {
-    const request = { method: 'GET', target: '/', fields: ['x', value] }
+    const request = { method: 'GET', target: '/', headers: ['x', value] }
     return limits.admit(address, request, () => ({ request, release: () => {} }))
   }
   return { ask, noted, crowding }
@@ -52,17 +52,20 @@ test.each([0, 2 * REQUESTS_MIN])('ClientLimits: %d connections allow more reques
 test.each([
   ['bytes', 'a'.repeat(60_000)],
   ['members', 'a,'.repeat(2_000)],
-])('ClientLimits: delays and then rejects heads with many %s, without affecting other requests', async (_, value) => {
-  const { ask, noted } = limited()
-  const asked = Array.from({ length: 500 }, () => ask(CLIENT, value))
-  expect([...new Set(asked.map(outcomeOf))]).toEqual(['goes on', 'waits'])
-  const others = [ask(CLIENT, 'a'.repeat(8_000)), ask(OTHER, value), ask(EXEMPT, value)]
-  expect(others.map(outcomeOf)).toEqual(['goes on', 'goes on', 'goes on'])
-  await vi.advanceTimersByTimeAsync(HEAD_WAIT_MS_MAX + 100)
-  const waited = await Promise.all(asked.filter((one) => one instanceof Promise))
-  expect([...new Set(waited.map(outcomeOf))]).toEqual(['goes on', 429])
-  expect([outcomeOf(ask(CLIENT, value)), ...noted]).toEqual(['goes on', 'costly_heads'])
-})
+])(
+  'ClientLimits: delays and then rejects heads with many %s, without affecting other requests',
+  async (_, value) => {
+    const { ask, noted } = limited()
+    const asked = Array.from({ length: 500 }, () => ask(CLIENT, value))
+    expect([...new Set(asked.map(outcomeOf))]).toEqual(['goes on', 'waits'])
+    const others = [ask(CLIENT, 'a'.repeat(8_000)), ask(OTHER, value), ask(EXEMPT, value)]
+    expect(others.map(outcomeOf)).toEqual(['goes on', 'goes on', 'goes on'])
+    await vi.advanceTimersByTimeAsync(HEAD_WAIT_MS_MAX + 100)
+    const waited = await Promise.all(asked.filter((one) => one instanceof Promise))
+    expect([...new Set(waited.map(outcomeOf))]).toEqual(['goes on', 429])
+    expect([outcomeOf(ask(CLIENT, value)), ...noted]).toEqual(['goes on', 'costly_heads'])
+  },
+)
 
 test('ClientLimits: no limit applies to an exempt address', () => {
   const { ask, crowding } = limited()

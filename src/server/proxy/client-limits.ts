@@ -1,5 +1,5 @@
-import { requestHeadBytes } from '../../http/fields.ts'
-import { type BufferBudget, CENSUS_MS } from '../../mux/buffer-budget.ts'
+import { requestHeadBytes } from '../../http/headers.ts'
+import { type BufferBudget, THROTTLE_CACHE_MS } from '../../mux/buffer-budget.ts'
 import { type LocalReply, requestError } from '../../net/http/local-reply.ts'
 import { SYSTEM_TIMERS } from '../../net/loop/timers.ts'
 import { clientNetwork } from '../../std/client-network.ts'
@@ -21,10 +21,10 @@ export const REQUESTS_MIN = 4_096
 const ORDINARY_HEAD_BYTES = 8 * 1024
 
 /** The added cost of each header or list element, which a parser allocates as a string. */
-const MEMBER_BYTES = 32
+const ELEMENT_COST_BYTES = 32
 
 /** Heads below this size are not scanned for list elements. */
-const SEARCHED_BYTES_MIN = 2 * 1024
+const SCANNED_BYTES_MIN = 2 * 1024
 
 /**
  * The rate limit per client for the cost above ORDINARY_HEAD_BYTES: 2 MiB/s, with a burst of 1 MiB.
@@ -37,20 +37,23 @@ export const HEAD_WAIT_MS_MAX = 2_000
 export const MEMORY_WAIT_MS_MAX = 10_000
 
 const RETRY = { 'Retry-After': '1' } as const
-const TOO_MANY = { ...requestError(429, 'too many requests from this address'), fields: RETRY }
-const TOO_COSTLY = { ...requestError(429, 'too many large heads from this address'), fields: RETRY }
-const TOO_FULL = { ...requestError(503, 'too many buffered bytes'), fields: RETRY }
+const TOO_MANY = { ...requestError(429, 'too many requests from this address'), headers: RETRY }
+const TOO_COSTLY = {
+  ...requestError(429, 'too many large heads from this address'),
+  headers: RETRY,
+}
+const BUFFERS_FULL = { ...requestError(503, 'too many buffered bytes'), headers: RETRY }
 
 export interface ClientLimitsOptions {
-  readonly budget: Pick<BufferBudget, 'isCrowding'>
-  readonly exceeded: Pick<ExceededLimits, 'note'>
+  readonly budget: Pick<BufferBudget, 'isThrottled'>
+  readonly exceeded: Pick<ExceededLimits, 'record'>
   /** Takes microseconds, so it is called only for a client that has reached a limit. */
   readonly isExempt: (address: string) => boolean
   /** `proxy.limits.max_connections_per_address`; 0 is no limit. */
   readonly connectionsMax: () => number
 }
 
-type Deciding = Decision | Promise<Decision>
+type PendingDecision = Decision | Promise<Decision>
 
 /**
  * Limits each client's use of shared resources, across all its connections: tunnel streams, the CPU
@@ -77,26 +80,27 @@ export class ClientLimits {
    * Calls `decide` once the request is within the limits. The request is counted until the decision
    * is released.
    */
-  admit(address: string, request: EdgeRequest, decide: () => Deciding): Deciding {
+  admit(address: string, request: EdgeRequest, decide: () => PendingDecision): PendingDecision {
     const { isExempt, connectionsMax, budget, exceeded } = this.options
     const client = clientNetwork(address)
     const count = this.counts.get(client) ?? 0
     if (count >= Math.max(REQUESTS_MIN, connectionsMax() || Infinity) && !isExempt(address)) {
-      exceeded.note('requests_per_address', address)
+      exceeded.record('requests_per_address', address)
       return { request, reply: TOO_MANY }
     }
-    const costlyBytes = headWork(request) - ORDINARY_HEAD_BYTES
+    const costlyBytes = estimateHeadCost(request) - ORDINARY_HEAD_BYTES
     const waitMs = costlyBytes <= 0 || isExempt(address) ? 0 : this.charge(client, costlyBytes)
-    if (waitMs > 0) exceeded.note('costly_heads', address)
+    if (waitMs > 0) exceeded.record('costly_heads', address)
     this.counts.set(client, count + 1)
-    const deciding =
-      waitMs > 0 || (budget.isCrowding(address) && !isExempt(address))
-        ? this.waited(address, waitMs).then(async (reply) =>
+    const pending =
+      waitMs > 0 || (budget.isThrottled(address) && !isExempt(address))
+        ? this.delay(address, waitMs).then(async (reply) =>
             reply === undefined ? decide() : { request, reply },
           )
         : decide()
-    if (deciding instanceof Promise) return deciding.then((made) => this.counted(client, made))
-    return this.counted(client, deciding)
+    if (pending instanceof Promise)
+      return pending.then((decision) => this.trackUntilReleased(client, decision))
+    return this.trackUntilReleased(client, pending)
   }
 
   /**
@@ -118,34 +122,34 @@ export class ClientLimits {
     return waitMs
   }
 
-  private async waited(address: string, waitMs: number): Promise<LocalReply | undefined> {
+  private async delay(address: string, waitMs: number): Promise<LocalReply | undefined> {
     const { budget, exceeded } = this.options
     // Delay a rejection too. Otherwise the client would send its next costly head immediately.
     if (waitMs > 0) await SYSTEM_TIMERS.wait(Math.min(waitMs, HEAD_WAIT_MS_MAX))
     if (waitMs > HEAD_WAIT_MS_MAX) return TOO_COSTLY
-    if (budget.isCrowding(address)) exceeded.note('limits.max_buffered_bytes', address)
-    for (let ms = 0; budget.isCrowding(address); ms += CENSUS_MS) {
-      if (ms >= MEMORY_WAIT_MS_MAX) return TOO_FULL
-      await SYSTEM_TIMERS.wait(CENSUS_MS)
+    if (budget.isThrottled(address)) exceeded.record('limits.max_buffered_bytes', address)
+    for (let ms = 0; budget.isThrottled(address); ms += THROTTLE_CACHE_MS) {
+      if (ms >= MEMORY_WAIT_MS_MAX) return BUFFERS_FULL
+      await SYSTEM_TIMERS.wait(THROTTLE_CACHE_MS)
     }
     return undefined
   }
 
-  private counted(client: string, decision: Decision): Decision {
+  private trackUntilReleased(client: string, decision: Decision): Decision {
     if (decision.reply !== undefined) {
-      this.uncount(client)
+      this.decrement(client)
       return decision
     }
     let isReleased = false
     const release = (): void => {
-      if (!isReleased) this.uncount(client)
+      if (!isReleased) this.decrement(client)
       isReleased = true
       decision.release()
     }
     return { ...decision, release }
   }
 
-  private uncount(client: string): void {
+  private decrement(client: string): void {
     const count = (this.counts.get(client) ?? 0) - 1
     if (count > 0) this.counts.set(client, count)
     else this.counts.delete(client)
@@ -156,17 +160,18 @@ export class ClientLimits {
  * Estimates the processing cost of a head: its decoded size, plus a charge for each element that a
  * parser on some hop may split off.
  */
-function headWork({ method, target, fields }: EdgeRequest): number {
-  const bytes = requestHeadBytes(method, target, fields)
-  if (bytes < SEARCHED_BYTES_MIN) return bytes
-  let members = countOf('/', target) + countOf('&', target)
-  for (let i = 1; i < fields.length; i += 2) {
-    members += 1 + countOf(',', fields[i] as string) + countOf(';', fields[i] as string)
+function estimateHeadCost({ method, target, headers }: EdgeRequest): number {
+  const bytes = requestHeadBytes(method, target, headers)
+  if (bytes < SCANNED_BYTES_MIN) return bytes
+  let elements = countOccurrences('/', target) + countOccurrences('&', target)
+  for (let i = 1; i < headers.length; i += 2) {
+    elements +=
+      1 + countOccurrences(',', headers[i] as string) + countOccurrences(';', headers[i] as string)
   }
-  return bytes + MEMBER_BYTES * members
+  return bytes + ELEMENT_COST_BYTES * elements
 }
 
-function countOf(character: string, text: string): number {
+function countOccurrences(character: string, text: string): number {
   const code = character.charCodeAt(0)
   let count = 0
   for (let at = text.indexOf(character); at !== -1 && at < text.length; at++) {

@@ -1,33 +1,36 @@
 import type { Socket } from 'node:net'
-import { HALF_CLOSE_FIELD, TARGET_FIELD } from '../../protocol/header-fields.ts'
+import { HALF_CLOSE_HEADER, TARGET_HEADER } from '../../protocol/piko-headers.ts'
 import { encodeTargetHeader, type TargetHeader } from '../../protocol/target-header.ts'
 import { parseTarget, TARGET_FORMS } from '../../protocol/target.ts'
-import { fieldValue } from '../../http/fields.ts'
-import { wantsUpgrade } from '../../http/hop-by-hop.ts'
+import { headerValue } from '../../http/headers.ts'
+import { getUpgradeProtocols } from '../../http/hop-by-hop.ts'
 import { nodeTimeoutMs } from '../../http1/response-timeout.ts'
 import type { ConnectionCounters } from '../../metrics/connection-metrics.ts'
 import type { ClientRequest } from '../../net/edge/client-request.ts'
 import { Http1Request } from '../../net/edge/http1-request.ts'
-import { nodeHead } from '../../net/edge/local-request.ts'
+import { toNodeHead } from '../../net/edge/local-request.ts'
 import { type LocalReply, badRequest, requestError } from '../../net/http/local-reply.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { AllowList } from '../../net/limits/allow-list.ts'
-import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
+import type {
+  TrackedConnection,
+  AbandonedConnections,
+} from '../../net/socket/abandoned-connections.ts'
 import { hasProxiedPeer } from '../../net/socket/peer-address.ts'
 import { formatHostPort } from '../../std/host-port.ts'
-import { acceptWebSocket, handshakeRefusal } from '../../websocket/accept.ts'
+import { acceptWebSocket, validateHandshake } from '../../websocket/accept.ts'
 import {
   callerName,
-  isDial,
+  isListenerDial,
   isDownload,
-  loopRefusal,
+  checkForwardingLoop,
   readEdgeRequest,
-  refusalOf,
+  findRejection,
   type EdgeRequest,
   type EdgeSettings,
 } from '../edge/edge-request.ts'
 import type { SlowBodies } from '../edge/slow-bodies.ts'
-import { isPlainWithBody, UpgradeBody } from '../exchange/upgrade-body.ts'
+import { bodyPreventsUpgrade, UpgradeBody } from '../exchange/upgrade-body.ts'
 import { ConnectionExchange } from '../exchange/connection-exchange.ts'
 import { HttpExchange, type HttpExchangeOptions } from '../exchange/http-exchange.ts'
 import { UpgradeExchange } from '../exchange/upgrade-exchange.ts'
@@ -35,7 +38,11 @@ import type { PortGuard } from '../limits/port-guard.ts'
 import type { AttemptsOptions, AttemptsShared, Route } from '../routing/attempts.ts'
 import type { AccessControl, Decision } from '../access/access-control.ts'
 import type { Client } from '../access/client-address.ts'
-import type { ConnectionKind, Endable, OpenConnections } from '../access/open-connections.ts'
+import type {
+  ConnectionKind,
+  AbortableExchange,
+  OpenConnections,
+} from '../access/open-connections.ts'
 import type { PortLookup, TcpPort } from '../access/tcp-port.ts'
 import type { ClientLimits } from './client-limits.ts'
 import type { RefusedRequests } from './refused-requests.ts'
@@ -55,13 +62,13 @@ export interface DispatchOptions {
   readonly slowBodies: SlowBodies
   readonly counters: ConnectionCounters
   /** Tracks upgraded, TCP and TLS connections, which graceful shutdown treats alike. */
-  readonly connections: DisappearedClients<ClientConnection>
-  readonly open: OpenConnections
+  readonly connections: AbandonedConnections<TrackedConnection>
+  readonly openConnections: OpenConnections
   readonly edge: () => EdgeSettings
   /** Takes over a listener's tunnel request and its connection. */
-  readonly dialled: (request: Http1Request) => void
+  readonly onListenerDial: (request: Http1Request) => void
   /** Serves a download of the Piko program. */
-  readonly download: (asked: ClientRequest, target: string, client: Client) => void
+  readonly download: (clientRequest: ClientRequest, target: string, client: Client) => void
   /** Returns the current settings. */
   readonly config: () => ProxyConfig
   /** Whether the node is draining, in which case each response closes its connection. */
@@ -97,43 +104,47 @@ export class Dispatch {
     this.options = options
   }
 
-  request(asked: ClientRequest): void {
-    const request = readEdgeRequest(asked.head, this.options.edge())
-    if ('error' in request) return this.refuse(asked, { ...request, kind: 'request' })
-    if (isDial(request, this.options.edge())) {
-      if (asked instanceof Http1Request) return this.options.dialled(asked)
-      return this.refuse(asked, NEEDS_HTTP1)
+  request(clientRequest: ClientRequest): void {
+    const request = readEdgeRequest(clientRequest.head, this.options.edge())
+    if ('error' in request) return this.refuse(clientRequest, { ...request, kind: 'request' })
+    if (isListenerDial(request, this.options.edge())) {
+      if (clientRequest instanceof Http1Request) return this.options.onListenerDial(clientRequest)
+      return this.refuse(clientRequest, NEEDS_HTTP1)
     }
-    if (isDownload(request, this.options.edge())) return this.download(asked, request)
-    const refusal = refusalOf(request, asked.expectation)
-    if (refusal !== undefined) return this.refuse(asked, refusal)
-    this.decide(asked, request, (client, decision) => this.carryRequest(asked, client, decision))
+    if (isDownload(request, this.options.edge())) return this.download(clientRequest, request)
+    const refusal = findRejection(request, clientRequest.expectation)
+    if (refusal !== undefined) return this.refuse(clientRequest, refusal)
+    this.decide(clientRequest, request, (client, decision) =>
+      this.proxyRequest(clientRequest, client, decision),
+    )
   }
 
   /**
    * Handles an HTTP/1.1 upgrade request. If the upgrade cannot be honoured, it is handled as an
    * ordinary request.
    */
-  upgrade(asked: Http1Request): void {
-    const request = readEdgeRequest(asked.head, this.options.edge())
-    const ordinary = (): void => this.request(asked)
-    if ('error' in request || loopRefusal(request.fields) !== undefined) return ordinary()
+  upgrade(clientRequest: Http1Request): void {
+    const request = readEdgeRequest(clientRequest.head, this.options.edge())
+    const handleAsRequest = (): void => this.request(clientRequest)
+    if ('error' in request || checkForwardingLoop(request.headers) !== undefined)
+      return handleAsRequest()
     const edge = this.options.edge()
-    if (isDial(request, edge) || isDownload(request, edge)) return ordinary()
-    const upgrade = wantsUpgrade(request.fields)
-    if (upgrade === undefined || isPlainWithBody(request, asked)) return ordinary()
-    const read = (body: Uint8Array): void =>
-      this.decide(asked, request, (client, decision) => {
-        if (request.isTcp) this.carryTcp(asked, client, decision)
-        else this.carryUpgrade(asked, client, decision, { upgrade, body })
+    if (isListenerDial(request, edge) || isDownload(request, edge)) return handleAsRequest()
+    const upgrade = getUpgradeProtocols(request.headers)
+    if (upgrade === undefined || bodyPreventsUpgrade(request, clientRequest))
+      return handleAsRequest()
+    const onBody = (body: Uint8Array): void =>
+      this.decide(clientRequest, request, (client, decision) => {
+        if (request.isTcp) this.proxyTcp(clientRequest, client, decision)
+        else this.proxyUpgrade(clientRequest, client, decision, { upgrade, body })
       })
-    if (request.body === 'none') return read(new Uint8Array(0))
-    void new UpgradeBody(asked, {
+    if (request.body === 'none') return onBody(new Uint8Array(0))
+    void new UpgradeBody(clientRequest, {
       framing: request.body,
       timeoutMs: this.options.config().http.readTimeoutMs,
-      read,
-      tooLarge: ordinary,
-      refused: (reply) => this.refuse(asked, reply),
+      onBody,
+      onTooLarge: handleAsRequest,
+      onRejected: (reply) => this.refuse(clientRequest, reply),
     })
   }
 
@@ -142,139 +153,161 @@ export class Dispatch {
    * passthrough endpoint, it is rejected with `fallbackReply`. If that is undefined, returns false
    * and leaves the socket untouched.
    */
-  tls(socket: Socket, request: EdgeRequest, otherwise: LocalReply | undefined): boolean {
-    const client = this.options.routes.clientOf(socket, request.fields)
+  tls(socket: Socket, request: EdgeRequest, fallbackReply: LocalReply | undefined): boolean {
+    const client = this.options.routes.resolveClient(socket, request.headers)
     const decision =
-      this.options.access.decideTls(request, client) ?? (otherwise && { request, reply: otherwise })
+      this.options.access.decideTls(request, client) ??
+      (fallbackReply && { request, reply: fallbackReply })
     if (decision === undefined) return false
     socket.allowHalfOpen = true
-    this.carryBare(client, decision, 'tls')
+    this.proxyRawSocket(client, decision, 'tls')
     return true
   }
 
   /** Handles a connection to a TCP port. The client may not have sent anything yet. */
   port(socket: Socket, port: TcpPort, current: PortLookup): void {
     const { routes, access } = this.options
-    const request = portRequest(port)
-    const peer = routes.clientOf(socket, request.fields)
+    const request = toPortRequest(port)
+    const peer = routes.resolveClient(socket, request.headers)
     // On a TCP port, only a PROXY protocol header can identify the client behind a proxy.
-    const client = { ...peer, isDoubtful: peer.isProxy && !hasProxiedPeer(socket) }
-    this.carryBare(client, access.decidePort(request, client, port, current), 'tcp')
+    const client = { ...peer, isAddressUnverified: peer.isProxy && !hasProxiedPeer(socket) }
+    this.proxyRawSocket(client, access.decidePort(request, client, port, current), 'tcp')
     socket.resume()
   }
 
-  private download(asked: ClientRequest, { fields, target }: EdgeRequest): void {
+  private download(clientRequest: ClientRequest, { headers, target }: EdgeRequest): void {
     const { routes, guard, download } = this.options
-    const client = routes.clientOf(asked.socket, fields)
-    const banned = guard.banRefusal(client)
-    if (banned === undefined) download(asked, target, client)
-    else this.refuse(asked, banned)
+    const client = routes.resolveClient(clientRequest.socket, headers)
+    const banReply = guard.checkBan(client)
+    if (banReply === undefined) download(clientRequest, target, client)
+    else this.refuse(clientRequest, banReply)
   }
 
-  private refuse(asked: ClientRequest, reply: LocalReply): void {
-    this.options.refused.request(asked.head, asked.socket, reply)
-    asked.replyAndClose(reply)
+  private refuse(clientRequest: ClientRequest, reply: LocalReply): void {
+    this.options.refused.request(clientRequest.head, clientRequest.socket, reply)
+    clientRequest.replyAndClose(reply)
   }
 
   private decide(
-    asked: ClientRequest,
+    clientRequest: ClientRequest,
     request: EdgeRequest,
-    carry: (client: Client, decision: Decision) => void,
+    forward: (client: Client, decision: Decision) => void,
   ): void {
     const { routes, access, limits, guard } = this.options
-    const client = routes.clientOf(asked.socket, request.fields)
-    const banned = guard.banRefusal(client)
-    if (banned !== undefined) return carry(client, { request, reply: banned })
-    const goOn = (decided: Decision): void => {
-      const { reply } = decided
-      if (reply !== undefined && guard.cutsOff(client.socket, reply, client.namedAddress)) return
-      carry(client, decided)
+    const client = routes.resolveClient(clientRequest.socket, request.headers)
+    const banReply = guard.checkBan(client)
+    if (banReply !== undefined) return forward(client, { request, reply: banReply })
+    const onDecision = (result: Decision): void => {
+      const { reply } = result
+      if (reply !== undefined && guard.closeIfBadTokenFlood(client.socket, reply, client.clientIp))
+        return
+      forward(client, result)
     }
-    const decision = limits.admit(client.namedAddress, request, () =>
-      access.decide(request, client),
-    )
-    if (decision instanceof Promise) void onceDecided(asked, decision, goOn)
-    else goOn(decision)
+    const decision = limits.admit(client.clientIp, request, () => access.decide(request, client))
+    if (decision instanceof Promise) void awaitDecision(clientRequest, decision, onDecision)
+    else onDecision(decision)
   }
 
-  private carryRequest(asked: ClientRequest, client: Client, decision: Decision): void {
+  private proxyRequest(clientRequest: ClientRequest, client: Client, decision: Decision): void {
     const { http } = this.options.config()
-    const { upgrade } = asked.head
+    const { upgrade } = clientRequest.head
     const kind = upgrade === undefined ? 'request' : 'websocket'
-    const attempts = this.attemptsOf(client, decision, kind, (): Endable => exchange)
-    const exchange = new HttpExchange(asked, attempts, {
+    const attempts = this.buildAttemptsOptions(
+      client,
+      decision,
+      kind,
+      (): AbortableExchange => exchange,
+    )
+    const exchange = new HttpExchange(clientRequest, attempts, {
       isUpgrade: upgrade !== undefined,
       headBytesMax: http.maxHeaderBytes,
       slowBodies: this.options.slowBodies,
       budget: this.options.memory.budget,
       evicted: this.options.memory.evicted,
     })
-    asked.begin(exchange)
+    clientRequest.begin(exchange)
     this.start(exchange, client, decision, upgrade)
   }
 
-  private carryUpgrade(
-    asked: Http1Request,
+  private proxyUpgrade(
+    clientRequest: Http1Request,
     client: Client,
     decision: Decision,
     { upgrade, body }: { upgrade: string; body: Uint8Array },
   ): void {
     const { connections, config, isLeaving } = this.options
-    const attempts = this.attemptsOf(client, decision, 'websocket', (): Endable => exchange)
+    const attempts = this.buildAttemptsOptions(
+      client,
+      decision,
+      'websocket',
+      (): AbortableExchange => exchange,
+    )
     const exchange = new UpgradeExchange(client.socket, attempts, {
       upgrade,
       body,
-      early: asked.detach(),
+      earlyData: clientRequest.detach(),
       headBytesMax: config().http.maxHeaderBytes,
       connections,
-      declined: () => void (asked.isUpgradeDeclined = true),
-      mayKeep: () => !isLeaving() && asked.keepsConnection,
-      kept: (early) => asked.reattach(early),
+      onDeclined: () => void (clientRequest.isUpgradeDeclined = true),
+      mayKeepAlive: () => !isLeaving() && clientRequest.isKeepAlive,
+      onKeepAlive: (earlyData) => clientRequest.reattach(earlyData),
     })
-    asked.begin(exchange)
+    clientRequest.begin(exchange)
     this.start(exchange, client, decision, upgrade)
   }
 
-  private carryTcp(asked: Http1Request, client: Client, decision: Decision): void {
+  private proxyTcp(clientRequest: Http1Request, client: Client, decision: Decision): void {
     const { origins, guard, counters, connections, routes } = this.options
     const { socket } = client
-    const request = nodeHead(asked)
-    const attempts = this.attemptsOf(client, decision, 'tcp', (): Endable => exchange)
+    const request = toNodeHead(clientRequest)
+    const attempts = this.buildAttemptsOptions(
+      client,
+      decision,
+      'tcp',
+      (): AbortableExchange => exchange,
+    )
     const exchange = new ConnectionExchange(socket, attempts, {
-      early: asked.detach(),
+      earlyData: clientRequest.detach(),
       counters,
       connections,
       webSocket: {
-        halfCloses: request.headers[HALF_CLOSE_FIELD] === 'true',
+        halfCloses: request.headers[HALF_CLOSE_HEADER] === 'true',
         accept: (head, halfCloses, opened) => {
-          const target = fieldValue(decision.request.fields, TARGET_FIELD)
-          const fields = {
-            ...(halfCloses && { [HALF_CLOSE_FIELD]: 'true' }),
-            ...(target !== undefined && { [TARGET_FIELD]: target }),
+          const target = headerValue(decision.request.headers, TARGET_HEADER)
+          const headers = {
+            ...(halfCloses && { [HALF_CLOSE_HEADER]: 'true' }),
+            ...(target !== undefined && { [TARGET_HEADER]: target }),
           }
-          acceptWebSocket(request, { socket, head, fields, share: guard.shareOf(socket) }, opened)
+          acceptWebSocket(request, { socket, head, headers, quota: guard.getQuota(socket) }, opened)
         },
-        flooded: () => guard.flooded(client.namedAddress),
+        flooded: () => guard.flooded(client.clientIp),
       },
     })
-    asked.begin(exchange)
-    const foreign = origins.refusal(request)
-    if (foreign !== undefined) {
-      return exchange.reply({ status: 403, error: foreign, kind: 'request' })
+    clientRequest.begin(exchange)
+    const originError = origins.validate(request)
+    if (originError !== undefined) {
+      return exchange.reply({ status: 403, error: originError, kind: 'request' })
     }
     if (decision.reply !== undefined) return exchange.reply(decision.reply)
-    const wanted = handshakeRefusal(request) ?? askedTarget(decision.request, client.namedAddress)
-    if (wanted !== undefined && 'error' in wanted) return exchange.reply(wanted)
-    const targetHeader = wanted && encodeTargetHeader(wanted)
-    exchange.start({ ...routes.of(client, decision, undefined), targetHeader })
+    const requestedTarget =
+      validateHandshake(request) ?? parseRequestedTarget(decision.request, client.clientIp)
+    if (requestedTarget !== undefined && 'error' in requestedTarget)
+      return exchange.reply(requestedTarget)
+    const targetHeader = requestedTarget && encodeTargetHeader(requestedTarget)
+    exchange.start({ ...routes.build(client, decision, undefined), targetHeader })
   }
 
-  private carryBare(client: Client, decision: Decision, kind: 'tcp' | 'tls'): void {
+  private proxyRawSocket(client: Client, decision: Decision, kind: 'tcp' | 'tls'): void {
     const { counters, connections } = this.options
     const { socket } = client
-    const attempts = this.attemptsOf(client, decision, kind, (): Endable => exchange)
+    const attempts = this.buildAttemptsOptions(
+      client,
+      decision,
+      kind,
+      (): AbortableExchange => exchange,
+    )
     const exchange = new ConnectionExchange(socket, attempts, {
-      early: (socket.read() as Buffer | null) ?? Buffer.alloc(0),
+      earlyData: (socket.read() as Buffer | null) ?? Buffer.alloc(0),
       counters,
       connections,
     })
@@ -286,23 +319,23 @@ export class Dispatch {
    * Builds the options for Attempts, and tracks an admitted request as open until its client is
    * done. The caller must create the exchange in the same event-loop iteration.
    */
-  private attemptsOf(
-    { namedAddress: clientAddress }: Client,
+  private buildAttemptsOptions(
+    { clientIp: clientAddress }: Client,
     decision: Decision,
     kind: ConnectionKind,
-    exchange: () => Endable,
+    exchange: () => AbortableExchange,
   ): AttemptsOptions {
-    const { shared, open, config } = this.options
+    const { shared, openConnections, config } = this.options
     const { request, routeKey } = decision
-    const usualMs = config().timeoutMs
+    const defaultTimeoutMs = config().timeoutMs
     const isStream = kind === 'request' || request.protocol === 'HTTP/2.0'
-    const timeoutMs = isStream ? nodeTimeoutMs(usualMs, request.fields) : usualMs
+    const timeoutMs = isStream ? nodeTimeoutMs(defaultTimeoutMs, request.headers) : defaultTimeoutMs
     if (decision.reply !== undefined) {
       return { shared, request, routeKey, clientAddress, timeoutMs, release: undefined }
     }
-    const connection = open.add(decision.check, kind, exchange)
+    const connection = openConnections.add(decision.check, kind, exchange)
     const release = (): void => {
-      open.remove(connection)
+      openConnections.remove(connection)
       decision.release()
     }
     return { shared, request, routeKey, clientAddress, timeoutMs, release }
@@ -310,7 +343,7 @@ export class Dispatch {
 
   private start(exchange: Exchange, client: Client, decision: Decision, upgrade?: string): void {
     if (decision.reply !== undefined) exchange.reply(decision.reply)
-    else exchange.start(this.options.routes.of(client, decision, upgrade))
+    else exchange.start(this.options.routes.build(client, decision, upgrade))
   }
 }
 
@@ -318,33 +351,33 @@ export class Dispatch {
  * Builds the synthetic request that represents a TCP port connection in access control, metrics and
  * logs.
  */
-function portRequest({ endpointId }: TcpPort): EdgeRequest {
-  const place = { host: '', endpointId, isNamedByHost: false, target: '' }
-  return { ...place, protocol: 'TCP', method: 'TCP', isTcp: true, body: 'none', fields: [] }
+function toPortRequest({ endpointId }: TcpPort): EdgeRequest {
+  const destination = { host: '', endpointId, isNamedByHost: false, target: '' }
+  return { ...destination, protocol: 'TCP', method: 'TCP', isTcp: true, body: 'none', headers: [] }
 }
 
 /**
  * Calls `onDecision` once the decision is made, unless the request has ended by then because the
  * connection closed or the rest of the request was malformed.
  */
-async function onceDecided(
-  asked: ClientRequest,
+async function awaitDecision(
+  clientRequest: ClientRequest,
   decision: Promise<Decision>,
-  goOn: (decided: Decision) => void,
+  onDecision: (result: Decision) => void,
 ): Promise<void> {
-  let isOver = false
-  asked.begin({
+  let hasEnded = false
+  clientRequest.begin({
     clientDone: () => {
-      isOver = true
+      hasEnded = true
     },
     reply: (reply) => {
-      isOver = true
-      asked.replyAndClose(reply)
+      hasEnded = true
+      clientRequest.replyAndClose(reply)
     },
   })
-  const decided = await decision
-  if (isOver) decided.release?.()
-  else goOn(decided)
+  const result = await decision
+  if (hasEnded) result.release?.()
+  else onDecision(result)
 }
 
 /**
@@ -352,16 +385,16 @@ async function onceDecided(
  * it requests none. The node does not resolve names, so the token must list the target exactly as
  * requested.
  */
-function askedTarget(
+function parseRequestedTarget(
   request: EdgeRequest,
   clientAddress: string,
 ): TargetHeader | LocalReply | undefined {
-  const { fields, grant } = request
-  const written = fieldValue(fields, TARGET_FIELD)
-  if (written === undefined) return undefined
-  const target = parseTarget(written)
+  const { headers, grant } = request
+  const rawValue = headerValue(headers, TARGET_HEADER)
+  if (rawValue === undefined) return undefined
+  const target = parseTarget(rawValue)
   if (target === undefined) return badRequest(`invalid target: use ${TARGET_FORMS}`)
-  if (grant?.targets !== undefined && !new AllowList(grant.targets).lists(target)) {
+  if (grant?.targets !== undefined && !new AllowList(grant.targets).matches(target)) {
     return requestError(403, `the token does not permit the target ${formatHostPort(target)}`)
   }
   const subject = callerName(request)

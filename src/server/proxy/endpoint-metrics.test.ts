@@ -14,7 +14,7 @@ function measured(placesMax: number) {
       const routeKey = asRouteKey(endpoint)
       const cause = status >= 500 ? ('timeout' as const) : undefined
       for (let i = 0; i < count; i++) {
-        endpoints.finished({ routeKey, status, durationMs: 7, cause, hadUpstream }, nowMs)
+        endpoints.record({ routeKey, status, durationMs: 7, cause, hadUpstream }, nowMs)
       }
     },
     /** Request counts by endpoint and status class. */

@@ -4,22 +4,22 @@ import type { Family } from '../../metrics/family.ts'
 import { type Histogram, LATENCY_BUCKETS } from '../../metrics/histogram.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import { ERROR_CAUSES, type ErrorCause } from '../../net/http/local-reply.ts'
-import { shownName } from '../tenants/route-key.ts'
+import { displayName } from '../tenants/route-key.ts'
 
 /** The label shared by all endpoints that have no time series of their own. */
-const OTHER = 'other'
+const OTHER_LABEL = 'other'
 
 /** How often the tracked endpoints are re-ranked by request count. */
-const RANKING_MS = 60_000
+const RANKING_INTERVAL_MS = 60_000
 
 /**
  * The fraction of slots that may be reassigned per ranking, since each change creates new time
  * series.
  */
-const REPLACED_SHARE = 0.1
+const REPLACED_FRACTION = 0.1
 
 /** How many untracked endpoints are counted between rankings, per slot. */
-const CANDIDATES_PER_PLACE = 10
+const CANDIDATES_PER_SLOT = 10
 
 export const STATUS_CLASSES = ['1xx', '2xx', '3xx', '4xx', '5xx'] as const
 
@@ -57,8 +57,8 @@ export class StatusCounts {
   private readonly counts = STATUS_CLASSES.map(() => 0)
 
   add(status: number): void {
-    const at = Math.min(Math.max(Math.floor(status / 100), 1), STATUS_CLASSES.length) - 1
-    this.counts[at] = (this.counts[at] as number) + 1
+    const index = Math.min(Math.max(Math.floor(status / 100), 1), STATUS_CLASSES.length) - 1
+    this.counts[index] = (this.counts[index] as number) + 1
   }
 
   totals(): number[] {
@@ -81,15 +81,15 @@ interface Families {
  */
 export class EndpointMetrics {
   private readonly families: Families
-  private readonly placesMax: number
-  private readonly places = new Map<RouteKey, EndpointSeries>()
+  private readonly slotsMax: number
+  private readonly slots = new Map<RouteKey, EndpointSeries>()
   private readonly other: EndpointSeries
   /** Request counts since the last ranking, for endpoints without a slot. */
   private readonly candidates = new Map<RouteKey, number>()
-  private rankedMs = 0
+  private lastRankedMs = 0
 
-  constructor(metrics: Metrics, placesMax: number) {
-    this.placesMax = placesMax
+  constructor(metrics: Metrics, slotsMax: number) {
+    this.slotsMax = slotsMax
     this.families = {
       requests: metrics.counterFamily(
         'piko_endpoint_requests_total',
@@ -108,59 +108,59 @@ export class EndpointMetrics {
         { labelNames: ['endpoint'], bounds: LATENCY_BUCKETS },
       ),
     }
-    this.other = new EndpointSeries(this.families, OTHER)
+    this.other = new EndpointSeries(this.families, OTHER_LABEL)
   }
 
-  finished(request: EndpointRequest, nowMs: number): void {
-    if (this.placesMax === 0) return
-    this.seriesOf(request, nowMs).count(request)
+  record(request: EndpointRequest, nowMs: number): void {
+    if (this.slotsMax === 0) return
+    this.getSeries(request, nowMs).count(request)
   }
 
   /** Yields the counters of each individually tracked endpoint. */
   *totals(): Generator<readonly [RouteKey, TrafficTotals]> {
-    for (const [routeKey, series] of this.places) yield [routeKey, series.totals()]
+    for (const [routeKey, series] of this.slots) yield [routeKey, series.totals()]
   }
 
-  private seriesOf({ routeKey, hadUpstream }: EndpointRequest, nowMs: number): EndpointSeries {
+  private getSeries({ routeKey, hadUpstream }: EndpointRequest, nowMs: number): EndpointSeries {
     if (routeKey === undefined) return this.other
-    if (nowMs - this.rankedMs >= RANKING_MS) this.rank(nowMs)
-    const series = this.places.get(routeKey)
+    if (nowMs - this.lastRankedMs >= RANKING_INTERVAL_MS) this.rank(nowMs)
+    const series = this.slots.get(routeKey)
     if (series !== undefined) return series
-    if (!hadUpstream || shownName(routeKey) === OTHER) return this.other
-    if (this.places.size < this.placesMax) return this.place(routeKey)
+    if (!hadUpstream || displayName(routeKey) === OTHER_LABEL) return this.other
+    if (this.slots.size < this.slotsMax) return this.assignSlot(routeKey)
     const count = this.candidates.get(routeKey)
-    if (count !== undefined || this.candidates.size < CANDIDATES_PER_PLACE * this.placesMax) {
+    if (count !== undefined || this.candidates.size < CANDIDATES_PER_SLOT * this.slotsMax) {
       this.candidates.set(routeKey, (count ?? 0) + 1)
     }
     return this.other
   }
 
-  private place(routeKey: RouteKey): EndpointSeries {
-    const series = new EndpointSeries(this.families, shownName(routeKey))
-    this.places.set(routeKey, series)
+  private assignSlot(routeKey: RouteKey): EndpointSeries {
+    const series = new EndpointSeries(this.families, displayName(routeKey))
+    this.slots.set(routeKey, series)
     return series
   }
 
   /** Reassigns the slots of the least busy endpoints to busier ones. */
   private rank(nowMs: number): void {
-    this.rankedMs = nowMs
-    if (this.candidates.size > 0) this.replace()
+    this.lastRankedMs = nowMs
+    if (this.candidates.size > 0) this.replaceIdlest()
     this.candidates.clear()
     // Halve the counts instead of resetting them, so that one quiet minute does not cost an
     // endpoint its slot.
-    for (const series of this.places.values()) series.recent /= 2
+    for (const series of this.slots.values()) series.recentRequests /= 2
   }
 
-  private replace(): void {
-    const count = Math.ceil(this.placesMax * REPLACED_SHARE)
+  private replaceIdlest(): void {
+    const count = Math.ceil(this.slotsMax * REPLACED_FRACTION)
     const busiest = [...this.candidates].toSorted(([, a], [, b]) => b - a).slice(0, count)
-    const idlest = [...this.places].toSorted(([, a], [, b]) => a.recent - b.recent)
+    const idlest = [...this.slots].toSorted(([, a], [, b]) => a.recentRequests - b.recentRequests)
     for (const [i, [routeKey, requests]] of busiest.entries()) {
       const [replaced, series] = idlest[i] as [RouteKey, EndpointSeries]
-      if (requests <= series.recent) return
+      if (requests <= series.recentRequests) return
       series.remove()
-      this.places.delete(replaced)
-      this.place(routeKey).recent = requests
+      this.slots.delete(replaced)
+      this.assignSlot(routeKey).recentRequests = requests
     }
   }
 }
@@ -175,7 +175,7 @@ class EndpointSeries {
   private readonly errors = new Map<ErrorCause, number>()
   private readonly statuses = new StatusCounts()
   /** An exponentially decayed request count. */
-  recent = 0
+  recentRequests = 0
 
   constructor(families: Families, label: string) {
     this.families = families
@@ -184,7 +184,7 @@ class EndpointSeries {
   }
 
   count({ status, durationMs, cause }: EndpointRequest): void {
-    this.recent += 1
+    this.recentRequests += 1
     const digit = Math.floor(status / 100)
     const requests = (this.requests[digit] ??= this.families.requests.with(
       this.label,

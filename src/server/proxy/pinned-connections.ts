@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
 import type { RouteKey } from '../../cluster/route-key.ts'
-import { bringsBoundAuth } from '../../http/connection-bound.ts'
-import { isField, type Fields } from '../../http/fields.ts'
+import { hasConnectionBoundAuth } from '../../http/connection-bound.ts'
+import { isHeader, type RawHeaders } from '../../http/headers.ts'
 import { PinnedConnection, PinnedRequest } from '../upstreams/connection-pin.ts'
 import type { ClientInfo } from '../edge/forwarded-head.ts'
 import type { UpstreamSource } from '../routing/attempts.ts'
@@ -16,14 +16,14 @@ interface BusyConnections {
 }
 
 /** The request attributes that determine whether its connection is pinned. */
-interface Candidate {
+interface PinCandidate {
   readonly socket: Socket
   /**
    * Whether the connection may be pinned. False for upgrades, which get a dedicated connection to
    * the service, and for HTTP/2, where several users may share one connection.
    */
   readonly mayBind: boolean
-  readonly fields: Readonly<Fields>
+  readonly headers: Readonly<RawHeaders>
   readonly client: ClientInfo
   readonly routeKey: RouteKey
 }
@@ -53,43 +53,52 @@ export class PinnedConnections {
   }
 
   /** Returns the request's pinning state, which is undefined for nearly all requests. */
-  of({ socket, mayBind, fields, client, routeKey }: Candidate): PinnedRequest | undefined {
+  forRequest({
+    socket,
+    mayBind,
+    headers,
+    client,
+    routeKey,
+  }: PinCandidate): PinnedRequest | undefined {
     if (this.policy === 'off') return undefined
-    const known = this.bySocket.size === 0 ? undefined : this.bySocket.get(socket)
-    const hasBoundAuth = bringsBoundAuth(fields)
-    if (!hasBoundAuth && known?.pinOf(routeKey) === undefined) return undefined
-    const isShared = !mayBind || this.isShared(fields, client)
-    if (!hasBoundAuth) return isShared ? undefined : new PinnedRequest(routeKey, known)
-    const isBound = !isShared && (known === undefined || known.hasRoom(routeKey))
-    return new PinnedRequest(routeKey, isBound ? (known ?? this.begin(socket)) : undefined)
+    const existing = this.bySocket.size === 0 ? undefined : this.bySocket.get(socket)
+    const hasBoundAuth = hasConnectionBoundAuth(headers)
+    if (!hasBoundAuth && existing?.getPin(routeKey) === undefined) return undefined
+    const isShared = !mayBind || this.isShared(headers, client)
+    if (!hasBoundAuth) return isShared ? undefined : new PinnedRequest(routeKey, existing)
+    const isBound = !isShared && (existing === undefined || existing.hasRoom(routeKey))
+    return new PinnedRequest(
+      routeKey,
+      isBound ? (existing ?? this.pinConnection(socket)) : undefined,
+    )
   }
 
   /** Whether the connection may carry requests from several users, as a proxy's does. */
-  private isShared(fields: Readonly<Fields>, client: ClientInfo): boolean {
-    return this.policy === 'direct' && (client.isProxy || isForwarded(fields))
+  private isShared(headers: Readonly<RawHeaders>, client: ClientInfo): boolean {
+    return this.policy === 'direct' && (client.isProxy || isForwarded(headers))
   }
 
-  private begin(socket: Socket): PinnedConnection {
-    const pinning = new PinnedConnection(randomBytes(16).toString('hex'), (atOnce) => {
-      if (atOnce) socket.destroy()
+  private pinConnection(socket: Socket): PinnedConnection {
+    const pinned = new PinnedConnection(randomBytes(16).toString('hex'), (immediately) => {
+      if (immediately) socket.destroy()
       else if (!this.connections.isBusy(socket)) socket.destroySoon()
     })
-    this.bySocket.set(socket, pinning)
+    this.bySocket.set(socket, pinned)
     socket.once('close', () => {
       this.bySocket.delete(socket)
-      for (const [routeKey, pin] of pinning.closed()) {
-        this.upstreams.pinEnded(routeKey, pin, pinning.connectionId)
+      for (const [routeKey, pin] of pinned.closed()) {
+        this.upstreams.pinEnded(routeKey, pin, pinned.connectionId)
       }
     })
-    return pinning
+    return pinned
   }
 }
 
 /** Whether a proxy has forwarded the request. */
-function isForwarded(fields: Readonly<Fields>): boolean {
-  for (let i = 0; i < fields.length; i += 2) {
-    const name = fields[i] as string
-    if (isField(name, 'via') || isField(name, 'x-forwarded-for') || isField(name, 'forwarded')) {
+function isForwarded(headers: Readonly<RawHeaders>): boolean {
+  for (let i = 0; i < headers.length; i += 2) {
+    const name = headers[i] as string
+    if (isHeader(name, 'via') || isHeader(name, 'x-forwarded-for') || isHeader(name, 'forwarded')) {
       return true
     }
   }

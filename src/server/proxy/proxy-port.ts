@@ -6,12 +6,15 @@ import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { createSocketServer, type PortSecurity } from '../../net/edge/socket-server.ts'
 import type { CoarseTimer } from '../../net/loop/coarse-timer.ts'
 import { InFlightSet } from '../../net/loop/in-flight-set.ts'
-import type { TurnFlush } from '../../net/loop/turn-flush.ts'
-import { type ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
+import type { BatchFlusher } from '../../net/loop/batch-flusher.ts'
+import {
+  type TrackedConnection,
+  AbandonedConnections,
+} from '../../net/socket/abandoned-connections.ts'
 import { adoptConnection, boundPort, listen } from '../../net/socket/listen.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
 import type { HostPort } from '../../std/host-port.ts'
-import type { ListenerChoices } from '../balancing/listener-choices.ts'
+import type { ListenerSelectors } from '../balancing/listener-selectors.ts'
 import { ClientConnections } from '../edge/client-connections.ts'
 import { ClientTimeouts } from '../edge/client-timeouts.ts'
 import type { EdgeSettings } from '../edge/edge-request.ts'
@@ -44,9 +47,9 @@ export interface ProxyPortOptions extends UploadMemory {
   /** The host at which listeners register on this port. It can change on reload. */
   readonly agentHost: () => string | undefined
   readonly upstreamPort: Pick<UpstreamPort, 'takeOver' | 'download'>
-  readonly choices: ListenerChoices
+  readonly selectors: ListenerSelectors
   readonly tracer: AttemptsShared['tracer']
-  readonly retryAllowance: RetryLimit
+  readonly retryBudget: RetryLimit
   readonly access: AccessControl
   readonly openConnections: OpenConnections
   readonly policies: EndpointPolicies
@@ -54,7 +57,7 @@ export interface ProxyPortOptions extends UploadMemory {
   readonly origins: OriginCheck
   readonly telemetry: RequestTelemetry
   readonly tcpCounters: ConnectionCounters
-  readonly turn: TurnFlush
+  readonly turn: BatchFlusher
   readonly timer: CoarseTimer
   readonly guard: PortGuard
   readonly exceeded: ExceededLimits
@@ -82,13 +85,13 @@ export class ProxyPort {
   private readonly proxies: TrustedProxies
   private readonly routes: RequestRoutes
   /** Upgraded, TCP and TLS connections. */
-  private readonly spliced = new DisappearedClients<ClientConnection>()
+  private readonly spliced = new AbandonedConnections<TrackedConnection>()
   private readonly dispatch: Dispatch
   private readonly passthrough: TlsPassthrough | undefined
-  private readonly balancers: ProxyProtocol | undefined
-  private readonly stopsOfTicks: readonly (() => void)[]
+  private readonly proxyProtocol: ProxyProtocol | undefined
+  private readonly stopTickCallbacks: readonly (() => void)[]
   private edge: EdgeSettings
-  private readonly ids = new RequestIds()
+  private readonly requestIds = new RequestIds()
   private isLeaving = false
 
   constructor(options: ProxyPortOptions) {
@@ -98,24 +101,29 @@ export class ProxyPort {
     this.proxies = proxies
     this.config = config
     this.options = options
-    this.edge = this.edgeSettings()
+    this.edge = this.buildEdgeSettings()
     this.connections = this.createConnections(refused)
     const { connections } = this
-    this.stopsOfTicks = [timer.add(connections), timer.add(options.openConnections)]
+    this.stopTickCallbacks = [timer.add(connections), timer.add(options.openConnections)]
     this.timeouts = new ClientTimeouts(config.http, {
       connections,
       timer,
-      exceeded: (limit) => exceeded.note(`proxy.http.${limit}`),
+      exceeded: (limit) => exceeded.record(`proxy.http.${limit}`),
     })
     this.pins = new PinnedConnections(connections, upstreams, config.connectionAuth)
     this.routes = new RequestRoutes(
-      { scheme: security ? 'https' : 'http', proxies, pins: this.pins, choices: options.choices },
+      {
+        scheme: security ? 'https' : 'http',
+        proxies,
+        pins: this.pins,
+        selectors: options.selectors,
+      },
       config,
     )
     this.dispatch = this.createDispatch(refused)
     this.server = createSocketServer({
       security,
-      handshakeMs: config.http.readHeaderTimeoutMs,
+      handshakeTimeoutMs: config.http.readHeaderTimeoutMs,
       http1: connections.acceptHttp1,
       http2: config.http2.enabled ? connections.acceptHttp2 : undefined,
     })
@@ -133,13 +141,13 @@ export class ProxyPort {
     if (config.proxyProtocol) {
       const { metrics, logger } = options
       const { trustedProxies } = config
-      this.balancers = new ProxyProtocol({ trustedProxies, headerMs, metrics, logger })
+      this.proxyProtocol = new ProxyProtocol({ trustedProxies, headerMs, metrics, logger })
     }
-    guard.attach(this.server, headerMs, this.balancers?.introduce)
+    guard.attach(this.server, headerMs, this.proxyProtocol?.resolveClient)
     this.tcpPorts = new TcpPorts(config, {
       admit: (socket, name, next) =>
-        guard.acceptBare(socket, { name, introduce: this.balancers?.introduce }, next),
-      carry: (...connection) => this.dispatch.port(...connection),
+        guard.acceptBare(socket, { name, resolveClient: this.proxyProtocol?.resolveClient }, next),
+      dispatch: (...connection) => this.dispatch.port(...connection),
       changed: () => options.openConnections.changed(),
     })
   }
@@ -162,10 +170,10 @@ export class ProxyPort {
   /** Applies changed settings to new requests. Existing connections stay open. */
   reload(config: ProxyConfig): void {
     this.config = config
-    this.edge = this.edgeSettings()
+    this.edge = this.buildEdgeSettings()
     this.proxies.configure(config)
     this.routes.configure(config)
-    this.balancers?.configure(config.trustedProxies)
+    this.proxyProtocol?.configure(config.trustedProxies)
     this.pins.configure(config.connectionAuth)
     this.options.telemetry.configure(config.accessLog)
     this.timeouts.configure(config.http)
@@ -201,10 +209,10 @@ export class ProxyPort {
     server.close()
     this.tcpPorts.close()
     this.spliced.start()
-    await guard.untilEmpty()
+    await guard.waitUntilEmpty()
     this.spliced.stop()
     this.timeouts.stop()
-    for (const stop of this.stopsOfTicks) stop()
+    for (const stop of this.stopTickCallbacks) stop()
   }
 
   /** Closes all connections immediately. */
@@ -215,10 +223,10 @@ export class ProxyPort {
     this.tcpPorts.destroy()
   }
 
-  private edgeSettings(): EdgeSettings {
+  private buildEdgeSettings(): EdgeSettings {
     const { http, endpointHeader } = this.config
     const agentHost = this.options.agentHost()
-    return { fieldsMax: http.maxHeaders, ids: this.ids, endpointHeader, agentHost }
+    return { headersMax: http.maxHeaders, ids: this.requestIds, endpointHeader, agentHost }
   }
 
   private createConnections(refused: RefusedRequests): ClientConnections {
@@ -228,7 +236,7 @@ export class ProxyPort {
       memory: { budget, windowBytesMax },
       turn,
       clients: {
-        shareOf: guard.shareOf,
+        shareOf: guard.getQuota,
         isExempt: guard.isExempt,
         isProxy: (address) => this.proxies.includes(address),
       },
@@ -238,22 +246,23 @@ export class ProxyPort {
         upgrade: (request) => this.dispatch.upgrade(request),
         malformed: (request) => refused.malformed(request),
         refused: (socket, cause) => refused.http2(socket, cause),
-        late: (socket) => refused.late(socket),
-        endless: (socket) => guard.ban(peerAddress(socket)),
+        headTimedOut: (socket) => refused.headTimedOut(socket),
+        headFlooded: (socket) => guard.ban(peerAddress(socket)),
         flooded: (socket) => guard.flooded(peerAddress(socket)),
-        stalled: () => exceeded.note('proxy.http.write_timeout'),
-        heldTooMuch: (socket) => exceeded.note('limits.max_buffered_bytes', peerAddress(socket)),
+        stalled: () => exceeded.record('proxy.http.write_timeout'),
+        bufferLimitExceeded: (socket) =>
+          exceeded.record('limits.max_buffered_bytes', peerAddress(socket)),
       },
     })
   }
 
   private createDispatch(refused: RefusedRequests): Dispatch {
-    const { upstreams, retryAllowance, telemetry, tracer, access, guard } = this.options
+    const { upstreams, retryBudget, telemetry, tracer, access, guard } = this.options
     const { budget, exceeded } = this.options
     return new Dispatch({
       shared: {
         upstreams,
-        retryAllowance,
+        retryAllowance: retryBudget,
         telemetry,
         tracer,
         waiting: new InFlightSet(),
@@ -266,23 +275,23 @@ export class ProxyPort {
         isExempt: guard.isExempt,
         connectionsMax: () => this.config.limits.maxConnectionsPerAddress,
       }),
-      memory: { budget, evicted: (client) => exceeded.note('limits.max_buffered_bytes', client) },
+      memory: { budget, evicted: (client) => exceeded.record('limits.max_buffered_bytes', client) },
       routes: this.routes,
       refused,
       edge: () => this.edge,
-      dialled: (request) =>
+      onListenerDial: (request) =>
         this.options.upstreamPort.takeOver(
           this.connections.remove(request.socket),
           request,
           this.proxies,
         ),
-      download: (...asked) => this.options.upstreamPort.download(...asked),
+      download: (...downloadArgs) => this.options.upstreamPort.download(...downloadArgs),
       guard,
       origins: this.options.origins,
       slowBodies: this.timeouts.slowBodies,
       counters: this.options.tcpCounters,
       connections: this.spliced,
-      open: this.options.openConnections,
+      openConnections: this.options.openConnections,
       config: () => this.config,
       isLeaving: () => this.isLeaving,
     })

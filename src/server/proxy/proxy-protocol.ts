@@ -2,13 +2,13 @@ import type { Socket } from 'node:net'
 import type { Logger } from '../../log/logger.ts'
 import type { Counter } from '../../metrics/counter.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
-import { NetworkSet } from '../../net/limits/network-set.ts'
+import { CidrSet } from '../../net/limits/cidr-set.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
 import { readProxiedClient } from '../../net/socket/proxied-client.ts'
 import { RepeatFilter } from '../../std/repeat-filter.ts'
 
 /** The minimum interval between warnings about a load balancer that sends no PROXY header. */
-const REPEAT_MS = 60_000
+const WARNING_INTERVAL_MS = 60_000
 
 export interface ProxyProtocolOptions {
   readonly trustedProxies: readonly string[]
@@ -24,14 +24,14 @@ export interface ProxyProtocolOptions {
  */
 export class ProxyProtocol {
   private readonly options: ProxyProtocolOptions
-  private readonly missing: Counter
-  private readonly repeats = new RepeatFilter(REPEAT_MS)
-  private trusted: NetworkSet
+  private readonly missingHeaderCounter: Counter
+  private readonly repeats = new RepeatFilter(WARNING_INTERVAL_MS)
+  private trusted: CidrSet
 
   constructor(options: ProxyProtocolOptions) {
     this.options = options
-    this.trusted = new NetworkSet(options.trustedProxies)
-    this.missing = options.metrics.counter(
+    this.trusted = new CidrSet(options.trustedProxies)
+    this.missingHeaderCounter = options.metrics.counter(
       'piko_proxy_protocol_errors_total',
       'Connections from trusted proxies that were closed because they did not start with a ' +
         'PROXY header.',
@@ -39,14 +39,14 @@ export class ProxyProtocol {
   }
 
   configure(trustedProxies: readonly string[]): void {
-    this.trusted = new NetworkSet(trustedProxies)
+    this.trusted = new CidrSet(trustedProxies)
   }
 
   /**
    * Reads the PROXY header from a trusted peer. `isProxied` tells `next` whether the socket now
    * reports a different client address.
    */
-  readonly introduce = (socket: Socket, next: (isProxied: boolean) => void): void => {
+  readonly resolveClient = (socket: Socket, next: (isProxied: boolean) => void): void => {
     const address = peerAddress(socket)
     if (!this.trusted.includes(address)) return next(false)
     readProxiedClient(socket, {
@@ -60,7 +60,7 @@ export class ProxyProtocol {
   }
 
   private refuse(address: string): void {
-    this.missing.inc()
+    this.missingHeaderCounter.inc()
     if (!this.repeats.isNew(address, performance.now())) return
     this.options.logger.warn('connection without a PROXY header closed', {
       'client-ip': address,

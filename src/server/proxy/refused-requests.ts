@@ -4,16 +4,16 @@ import type { Counter } from '../../metrics/counter.ts'
 import type { Family } from '../../metrics/family.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import type { HttpViolationCode } from '../../http1/head/violation.ts'
-import type { Cause } from '../../http2/cause.ts'
+import type { CloseCause } from '../../http2/close-cause.ts'
 import type { ReceivedHead } from '../../net/edge/client-request.ts'
-import { receivedHead } from '../../net/edge/http1-request.ts'
+import { toReceivedHead } from '../../net/edge/http1-request.ts'
 import { ERROR_REPLIES, type LocalReply } from '../../net/http/local-reply.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
 import type { TrustedProxies } from '../access/client-address.ts'
-import { withoutLinks } from '../access/links.ts'
+import { withoutLinkTokens } from '../access/share-links.ts'
 import type { ExceededLimits, Limit } from '../limits/exceeded-limits.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
-import { refusedRequest } from '../edge/edge-request.ts'
+import { toRejectedRequest } from '../edge/edge-request.ts'
 import type { MalformedRequest } from '../../net/edge/http1-connection.ts'
 import { violationResponse } from '../../net/edge/violation-response.ts'
 import type { RequestTelemetry } from './request-telemetry.ts'
@@ -22,7 +22,7 @@ import type { RequestTelemetry } from './request-telemetry.ts'
 const LOG_INTERVAL_MS = 10_000
 
 /** Maps HTTP parser violations to the limit they exceed. */
-const LIMITS: Partial<Record<HttpViolationCode, Limit>> = {
+const LIMITS_BY_VIOLATION: Partial<Record<HttpViolationCode, Limit>> = {
   'head-too-large': 'proxy.http.max_header_bytes',
   'too-many-fields': 'proxy.http.max_headers',
   'chunk-line-too-long': 'proxy.http.max_header_bytes',
@@ -48,7 +48,7 @@ export interface RefusedRequestsOptions {
 export class RefusedRequests {
   private readonly options: RefusedRequestsOptions
   private readonly counters: Family<Counter>
-  private readonly loggedMs = new Map<string, number>()
+  private readonly lastLoggedMs = new Map<string, number>()
 
   constructor(options: RefusedRequestsOptions) {
     this.options = options
@@ -62,15 +62,15 @@ export class RefusedRequests {
   /** Records a rejected request whose head could be parsed. */
   request(head: ReceivedHead, socket: Socket, { status, error }: Refusal): void {
     const { telemetry, exceeded, proxies } = this.options
-    const address = proxies.clientOf(socket, head.fields).namedAddress
-    if (status === 431) exceeded.note('proxy.http.max_headers', address)
+    const address = proxies.resolveClient(socket, head.headers).clientIp
+    if (status === 431) exceeded.record('proxy.http.max_headers', address)
     this.count(error, address, status !== 431)
     telemetry.finished(telemetry.started(), {
-      request: withoutLinks(refusedRequest(head)),
+      request: withoutLinkTokens(toRejectedRequest(head)),
       routeKey: undefined,
       clientAddress: address,
       status,
-      responseFields: [],
+      responseHeaders: [],
       requestBytes: 0,
       responseBytes: 0,
       attempts: 0,
@@ -88,20 +88,20 @@ export class RefusedRequests {
     const { code } = violation
     const reply = violationResponse(code)
     if (head !== undefined) {
-      this.request(receivedHead(head), socket, reply)
+      this.request(toReceivedHead(head), socket, reply)
     } else {
-      const limit = LIMITS[code]
+      const limit = LIMITS_BY_VIOLATION[code]
       const address = peerAddress(socket)
-      if (limit !== undefined) exceeded.note(limit, address)
+      if (limit !== undefined) exceeded.record(limit, address)
       this.count(reply.error, address, limit === undefined)
     }
-    return guard.sentMalformed(socket) ? undefined : reply
+    return guard.recordMalformedHead(socket) ? undefined : reply
   }
 
   /** Records a head timeout and returns its reply. */
-  late(socket: Socket): LocalReply {
+  headTimedOut(socket: Socket): LocalReply {
     const address = peerAddress(socket)
-    this.options.exceeded.note('proxy.http.read_header_timeout', address)
+    this.options.exceeded.record('proxy.http.read_header_timeout', address)
     this.count(ERROR_REPLIES.requestTimeout.error, address, false)
     return ERROR_REPLIES.requestTimeout
   }
@@ -110,10 +110,10 @@ export class RefusedRequests {
    * Records an HTTP/2 request or connection that ServerConnection rejected. These never lead to a
    * ban.
    */
-  http2(socket: Socket, { kind, detail }: Pick<Cause, 'kind' | 'detail'>): void {
+  http2(socket: Socket, { kind, detail }: Pick<CloseCause, 'kind' | 'detail'>): void {
     const address = peerAddress(socket)
     if (kind === 'head-too-large') {
-      this.options.exceeded.note('proxy.http.max_header_bytes', address)
+      this.options.exceeded.record('proxy.http.max_header_bytes', address)
       this.count(violationResponse(kind).error, address, false)
     } else {
       // Use a fixed reason for frame errors, since their details may contain numbers.
@@ -122,12 +122,12 @@ export class RefusedRequests {
   }
 
   /** `shouldLog` is false for exceeded limits, which ExceededLimits already logs. */
-  private count(reason: string, address: string, isLogged: boolean): void {
+  private count(reason: string, address: string, shouldLog: boolean): void {
     const counter = this.counters.with(reason)
     counter.inc()
     const nowMs = performance.now()
-    if (!isLogged || nowMs - (this.loggedMs.get(reason) ?? -Infinity) < LOG_INTERVAL_MS) return
-    this.loggedMs.set(reason, nowMs)
+    if (!shouldLog || nowMs - (this.lastLoggedMs.get(reason) ?? -Infinity) < LOG_INTERVAL_MS) return
+    this.lastLoggedMs.set(reason, nowMs)
     const { logger } = this.options
     logger.warn('request refused', { reason, 'client-ip': address, total: counter.value })
   }

@@ -1,19 +1,19 @@
 import type { Socket } from 'node:net'
-import { type Fields, fieldValues, withoutField } from '../../http/fields.ts'
+import { type RawHeaders, headerValues, withoutHeader } from '../../http/headers.ts'
 import { proxyHeaderFor } from '../../net/socket/peer-address.ts'
-import type { ListenerChoice } from '../balancing/listener-choice.ts'
-import type { ListenerChoices } from '../balancing/listener-choices.ts'
-import { withoutMcpTag } from '../balancing/session-fields.ts'
+import type { ListenerSelector } from '../balancing/listener-selector.ts'
+import type { ListenerSelectors } from '../balancing/listener-selectors.ts'
+import { withoutMcpTag } from '../balancing/session-headers.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
-import { forwardedHead } from '../edge/forwarded-head.ts'
-import { type Mount, type ToldPlace, withPrefixedLocation } from '../hosts/host-paths.ts'
+import { buildForwardedHead } from '../edge/forwarded-head.ts'
+import { type Mount, type ForwardedUrl, withPrefixedLocation } from '../hosts/host-paths.ts'
 import type { Route } from '../routing/attempts.ts'
 import type { Decision } from '../access/access-control.ts'
-import { type Client, speaksTls, type TrustedProxies } from '../access/client-address.ts'
+import { type Client, clientUsesTls, type TrustedProxies } from '../access/client-address.ts'
 import type { PinnedConnections } from './pinned-connections.ts'
 import type { ProxyConfig } from './settings.ts'
 
-type Allowed = Extract<Decision, { readonly check: unknown }>
+type AllowedDecision = Extract<Decision, { readonly check: unknown }>
 
 type RouteSettings = Pick<ProxyConfig, 'forwarded'>
 
@@ -22,7 +22,7 @@ export interface RequestRoutesOptions {
   readonly scheme: 'http' | 'https'
   readonly proxies: TrustedProxies
   readonly pins: PinnedConnections
-  readonly choices: ListenerChoices
+  readonly selectors: ListenerSelectors
 }
 
 /** Identifies a request's client and builds its route: the destination and the head to forward. */
@@ -39,48 +39,60 @@ export class RequestRoutes {
     this.forwarded = settings.forwarded
   }
 
-  clientOf(socket: Socket, fields: Readonly<Fields>): Client {
+  resolveClient(socket: Socket, headers: Readonly<RawHeaders>): Client {
     const { scheme, proxies } = this.options
-    const { address, isProxy, namedAddress, isDoubtful } = proxies.clientOf(socket, fields)
-    const isSecure = speaksTls(isProxy, fields, scheme)
+    const { address, isProxy, clientIp, isAddressUnverified } = proxies.resolveClient(
+      socket,
+      headers,
+    )
+    const isSecure = clientUsesTls(isProxy, headers, scheme)
     const { forwarded } = this
-    return { socket, address, scheme, isProxy, forwarded, namedAddress, isDoubtful, isSecure }
+    return { socket, address, scheme, isProxy, forwarded, clientIp, isAddressUnverified, isSecure }
   }
 
   /** Builds the route for an admitted request. `upgrade` is the protocol it requests, if any. */
-  of(client: Client, allowed: Allowed, upgrade: string | undefined): Route {
-    const { pins, choices } = this.options
+  build(client: Client, allowed: AllowedDecision, upgrade: string | undefined): Route {
+    const { pins, selectors } = this.options
     const { request, routeKey, check, rate } = allowed
     const { policy, mount } = check
-    const added = check.proofs.find(({ responseFields }) => responseFields)?.responseFields
-    const { fields, protocol, isTcp } = request
+    const extraHeaders = check.proofs.find(
+      ({ responseHeaders }) => responseHeaders,
+    )?.responseHeaders
+    const { headers, protocol, isTcp } = request
     const { socket } = client
-    const choice = policy.balancing && choices.of(routeKey, policy.balancing, fields, client)
-    let sent = choice?.isBound === true ? { ...request, fields: withoutMcpTag(fields) } : request
+    const selector =
+      policy.balancing && selectors.forRequest(routeKey, policy.balancing, headers, client)
+    let forwardedRequest =
+      selector?.isBound === true ? { ...request, headers: withoutMcpTag(headers) } : request
     const mayBind = upgrade === undefined && protocol !== 'HTTP/2.0'
-    let hook = responseHookOf(allowed, choice)
+    let hook = buildResponseHook(allowed, selector)
     if (mount?.isStripped === true) {
-      const [told, inner] = [toldPlace(sent, client, mount), hook]
-      sent = stripped(sent, mount, told)
-      hook = (got, status) => withPrefixedLocation(inner?.(got, status) ?? got, mount, told)
+      const [forwardedUrl, innerHook] = [buildForwardedUrl(forwardedRequest, client, mount), hook]
+      forwardedRequest = withStrippedPrefix(forwardedRequest, mount, forwardedUrl)
+      hook = (serviceHeaders, status) =>
+        withPrefixedLocation(
+          innerHook?.(serviceHeaders, status) ?? serviceHeaders,
+          mount,
+          forwardedUrl,
+        )
     }
     return {
       routeKey,
       clientAddress: client.address,
-      namedAddress: client.namedAddress,
+      clientIp: client.clientIp,
       kind: isTcp ? 'connection' : 'request',
       hasLateTrailers: protocol === 'HTTP/2.0' && upgrade === undefined,
-      proxyHeader: isTcp ? proxyHeaderFor(socket, client.namedAddress) : undefined,
+      proxyHeader: isTcp ? proxyHeaderFor(socket, client.clientIp) : undefined,
       triedNodes: new Set(),
       healthyOnly: false,
-      pinning: isTcp ? undefined : pins.of({ socket, mayBind, fields, client, routeKey }),
-      choice,
-      head: isTcp ? '' : forwardedHead(sent, client, upgrade),
+      pinning: isTcp ? undefined : pins.forRequest({ socket, mayBind, headers, client, routeKey }),
+      selector,
+      head: isTcp ? '' : buildForwardedHead(forwardedRequest, client, upgrade),
       rate,
       responseHook:
-        added === undefined
+        extraHeaders === undefined
           ? hook
-          : (received, status) => [...(hook?.(received, status) ?? received), ...added],
+          : (received, status) => [...(hook?.(received, status) ?? received), ...extraHeaders],
     }
   }
 }
@@ -89,33 +101,44 @@ export class RequestRoutes {
  * Builds the forwarded hosts and prefix. Only clients trusted with the other X-Forwarded-* headers
  * may supply a host or an outer prefix.
  */
-function toldPlace({ host, fields }: EdgeRequest, client: Client, mount: Mount): ToldPlace {
+function buildForwardedUrl(
+  { host, headers }: EdgeRequest,
+  client: Client,
+  mount: Mount,
+): ForwardedUrl {
   const isTrusted = client.isProxy || client.forwarded === 'trust'
-  const sent = (name: string): string | undefined =>
-    isTrusted ? fieldValues(fields, name).at(-1)?.split(',', 1)[0]?.trim() : undefined
-  const outer = sent('x-forwarded-prefix')?.replace(/\/$/, '') ?? ''
-  return { hosts: [host, sent('x-forwarded-host') || host], prefix: outer + mount.prefix }
+  const readTrustedHeader = (name: string): string | undefined =>
+    isTrusted ? headerValues(headers, name).at(-1)?.split(',', 1)[0]?.trim() : undefined
+  const outerPrefix = readTrustedHeader('x-forwarded-prefix')?.replace(/\/$/, '') ?? ''
+  return {
+    hosts: [host, readTrustedHeader('x-forwarded-host') || host],
+    prefix: outerPrefix + mount.prefix,
+  }
 }
 
-function stripped(request: EdgeRequest, { target }: Mount, { prefix }: ToldPlace): EdgeRequest {
-  const fields = withoutField(request.fields, 'x-forwarded-prefix')
-  const vouched = [...(request.vouched ?? []), 'X-Forwarded-Prefix', prefix]
-  return { ...request, target, fields, vouched }
+function withStrippedPrefix(
+  request: EdgeRequest,
+  { target }: Mount,
+  { prefix }: ForwardedUrl,
+): EdgeRequest {
+  const headers = withoutHeader(request.headers, 'x-forwarded-prefix')
+  const addedHeaders = [...(request.addedHeaders ?? []), 'X-Forwarded-Prefix', prefix]
+  return { ...request, target, headers, addedHeaders }
 }
 
 /**
  * Builds the response header hook. The affinity cookie or session tag is added first, so that
  * filters see it.
  */
-function responseHookOf(
-  { check }: Allowed,
-  choice: ListenerChoice | undefined,
+function buildResponseHook(
+  { check }: AllowedDecision,
+  selector: ListenerSelector | undefined,
 ): Route['responseHook'] {
   const { filters } = check.policy
-  if (filters.length === 0) return choice && ((fields) => choice.marked(fields))
+  if (filters.length === 0) return selector && ((headers) => selector.addAffinityTag(headers))
   return (received, status) =>
     filters.reduce(
-      (fields, filter) => filter.response?.(fields, status, check) ?? fields,
-      choice?.marked(received) ?? received,
+      (headers, filter) => filter.response?.(headers, status, check) ?? headers,
+      selector?.addAffinityTag(received) ?? received,
     )
 }

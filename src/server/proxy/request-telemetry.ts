@@ -1,4 +1,4 @@
-import { requestHeadBytes } from '../../http/fields.ts'
+import { requestHeadBytes } from '../../http/headers.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { AccessLog, AccessLogOptions } from '../../log/access-log.ts'
 import type { Counter } from '../../metrics/counter.ts'
@@ -12,7 +12,7 @@ import type { BodyObserver, RequestObserver, Outcome } from '../routing/client-e
 import { EndpointMetrics, StatusCounts, type TrafficTotals } from './endpoint-metrics.ts'
 
 /** A request's byte counts and duration so far, as reported in the access log. */
-export interface RequestUse {
+export interface RequestUsage {
   /** Includes the request head. */
   readonly requestBytes: number
   readonly responseBytes: number
@@ -27,9 +27,9 @@ export interface RequestWatcher {
    */
   readonly isActive: boolean
   /** Called when a request or connection has finished. */
-  finished(outcome: Outcome, use: RequestUse, nowMs: number): void
+  finished(outcome: Outcome, usage: RequestUsage, nowMs: number): void
   /** Called when a connection is established (status 101). `finished` follows when it closes. */
-  connected?(outcome: Outcome, useSoFar: () => RequestUse): void
+  connected?(outcome: Outcome, getUsage: () => RequestUsage): void
   /** Called when a request starts. Returns undefined if its bodies need not be observed. */
   bodyObserver?(request: Outcome['request']): BodyObserver | undefined
 }
@@ -108,9 +108,9 @@ export class RequestTelemetry implements RequestObserver {
   }
 
   connected(startedMs: number, outcome: () => Outcome): void {
-    const useSoFar = (): RequestUse => useOf(outcome(), performance.now() - startedMs)
+    const getUsage = (): RequestUsage => measureUsage(outcome(), performance.now() - startedMs)
     for (const watcher of this.watchers) {
-      if (watcher.isActive) watcher.connected?.(outcome(), useSoFar)
+      if (watcher.isActive) watcher.connected?.(outcome(), getUsage)
     }
   }
 
@@ -128,18 +128,18 @@ export class RequestTelemetry implements RequestObserver {
     const nowMs = performance.now()
     const durationMs = nowMs - startedMs
     const { request, routeKey, status, responseBytes, attempts, cause } = outcome
-    const { method, target, host, fields } = request
-    const use = useOf(outcome, durationMs)
-    const { requestBytes } = use
+    const { method, target, host, headers } = request
+    const usage = measureUsage(outcome, durationMs)
+    const { requestBytes } = usage
     const { traceId } = outcome
     this.counters.finished({ method, status, durationMs, requestBytes, responseBytes, traceId })
     this.protocols[request.protocol].inc()
     const hadUpstream = attempts > 0
-    this.endpoints.finished({ routeKey, status, durationMs, cause, hadUpstream }, nowMs)
+    this.endpoints.record({ routeKey, status, durationMs, cause, hadUpstream }, nowMs)
     if (cause === undefined) this.statuses.add(status)
     else this.errors.get(cause)?.inc()
     for (const watcher of this.watchers) {
-      if (watcher.isActive) watcher.finished(outcome, use, nowMs)
+      if (watcher.isActive) watcher.finished(outcome, usage, nowMs)
     }
     if (!this.accessLog.isEnabled(status)) return
     this.accessLog.write({
@@ -161,15 +161,18 @@ export class RequestTelemetry implements RequestObserver {
       requestId: request.requestId?.id,
       isClientsId: request.requestId?.isClients,
       traceId: outcome.traceId,
-      requestFields: fields,
-      responseFields: outcome.responseFields,
+      requestFields: headers,
+      responseHeaders: outcome.responseHeaders,
     })
   }
 }
 
-function useOf({ request, requestBytes, responseBytes }: Outcome, durationMs: number): RequestUse {
-  const { method, target, fields } = request
+function measureUsage(
+  { request, requestBytes, responseBytes }: Outcome,
+  durationMs: number,
+): RequestUsage {
+  const { method, target, headers } = request
   // Raw TCP and TLS connections have an empty target and no head.
-  const headBytes = target === '' ? 0 : requestHeadBytes(method, target, fields)
+  const headBytes = target === '' ? 0 : requestHeadBytes(method, target, headers)
   return { requestBytes: headBytes + requestBytes, responseBytes, durationMs }
 }

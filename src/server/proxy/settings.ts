@@ -4,24 +4,31 @@ import { section, type ConfigOf } from '../../config/schema/section.ts'
 import { address, choice, url } from '../../config/schema/text-fields.ts'
 import { FIELDS_MAX } from '../../http1/head/field-lines.ts'
 import { accessLogSection } from '../../log/access-log-settings.ts'
-import { connectionLimitFields, networks, trustedHopsField } from '../../net/limits/settings.ts'
+import { connectionLimitFields, cidrList, trustedHopsField } from '../../net/limits/settings.ts'
 import {
   clientTlsSection,
   proxyTlsSection,
-  unchecked,
+  passthroughAuthError,
   unusedClientTlsSection,
 } from '../../net/tls/settings.ts'
 import { allowedOrigins } from '../../net/http/web-page-settings.ts'
 import { authSection, isAuthEnabled } from '../../auth/settings.ts'
-import { affinitySetting, routesSetting, unreachedRules } from '../balancing/settings.ts'
+import { affinitySetting, routesSetting, findShadowedRules } from '../balancing/settings.ts'
 import { accessSetting } from '../access/rules/settings.ts'
-import { clashingRules, hostRules, unreachableRules } from '../hosts/host-settings.ts'
-import { keylessRules, unreachedAccessRules } from '../access/rules/rule-advice.ts'
+import {
+  findConflictingHostRules,
+  hostRules,
+  findDuplicateHostRules,
+} from '../hosts/host-settings.ts'
+import {
+  findTokenRulesWithoutKeys,
+  findShadowedAccessRules,
+} from '../access/rules/rule-warnings.ts'
 import { proxyLoginSection } from '../access/login-settings.ts'
 import { tcpPortRangeSetting, tcpPortsSetting } from './tcp-port-settings.ts'
 
 /** The number of headers that agents accept in a head, minus those that Piko adds. */
-const RECEIVED_FIELDS_MAX = FIELDS_MAX - 10
+const REQUEST_HEADERS_MAX = FIELDS_MAX - 10
 
 export const proxySection = section(
   {
@@ -39,14 +46,14 @@ export const proxySection = section(
       ifEmpty: 'harmless',
       help:
         'Address of a plain HTTP port, such as :80. It answers ACME HTTP-01 challenges and ' +
-          'redirects all other requests to HTTPS, on the port of public_url.',
+        'redirects all other requests to HTTPS, on the port of public_url.',
     }),
     publicUrl: url({
       ifEmpty: 'harmless',
       reload: 'workers',
       help:
         'Public URL of the proxy ports, such as https://*.piko.example.com, where the ' +
-          "asterisk stands for the endpoint. Agents use it to show each endpoint's URL.",
+        "asterisk stands for the endpoint. Agents use it to show each endpoint's URL.",
     }),
     timeoutMs: duration({
       basic: true,
@@ -54,9 +61,9 @@ export const proxySection = section(
       reload: true,
       help:
         'How long to wait for an upstream to start its response before returning a 504. ' +
-          'Measured from the last request byte sent to the upstream. If left at the default, a ' +
-          'grpc-timeout header can extend it up to 1h. It does not apply to responses that ' +
-          'have started, upgraded connections or TCP connections. 0 disables the timeout.',
+        'Measured from the last request byte sent to the upstream. If left at the default, a ' +
+        'grpc-timeout header can extend it up to 1h. It does not apply to responses that ' +
+        'have started, upgraded connections or TCP connections. 0 disables the timeout.',
     }),
     holdMs: duration({
       default: '2s',
@@ -64,35 +71,35 @@ export const proxySection = section(
       reload: 'workers',
       help:
         'How long to hold a request for an endpoint that lost its last upstream within this ' +
-          'period, in case it reconnects. At most 256 requests are held per endpoint, and 4096 ' +
-          'in total. 0 disables holding.',
+        'period, in case it reconnects. At most 256 requests are held per endpoint, and 4096 ' +
+        'in total. 0 disables holding.',
     }),
     affinity: affinitySetting,
     routes: routesSetting,
-    trustedProxies: networks({
+    trustedProxies: cidrList({
       ifEmpty: 'harmless',
       reload: true,
       help:
         'Addresses or CIDR ranges (10.0.0.0/8) of the load balancers in front of Piko. Their ' +
-          'client identity headers (X-Forwarded-*, X-Real-IP, Forwarded, …) are passed to ' +
-          'services; see forwarded.',
+        'client identity headers (X-Forwarded-*, X-Real-IP, Forwarded, …) are passed to ' +
+        'services; see forwarded.',
     }),
     trustedHops: trustedHopsField,
     proxyProtocol: flag({
       reload: 'workers',
       help:
         'Whether the load balancers in trusted_proxies start each connection with a PROXY ' +
-          'protocol header (version 1 or 2) that identifies the client. Their connections are ' +
-          'closed if the header is missing. From other addresses, the header is treated as a ' +
-          'malformed request. The admin port accepts their connections with or without it, for ' +
-          'health checks.',
+        'protocol header (version 1 or 2) that identifies the client. Their connections are ' +
+        'closed if the header is missing. From other addresses, the header is treated as a ' +
+        'malformed request. The admin port accepts their connections with or without it, for ' +
+        'health checks.',
     }),
     forwarded: choice(['replace', 'append', 'trust'], {
       reload: true,
       help:
         'Which client identity headers (X-Forwarded-* and similar) are passed to services ' +
-          'from clients outside trusted_proxies. replace: none. append: X-Forwarded-For, with ' +
-          'the client IP appended, as in the Go Piko. trust: all, as for a trusted proxy.',
+        'from clients outside trusted_proxies. replace: none. append: X-Forwarded-For, with ' +
+        'the client IP appended, as in the Go Piko. trust: all, as for a trusted proxy.',
     }),
     hosts: hostRules,
     tcpPorts: tcpPortsSetting,
@@ -103,18 +110,18 @@ export const proxySection = section(
       reload: true,
       help:
         "Whether the x-piko-endpoint header selects a request's endpoint, overriding the " +
-          'host. If disabled, only the host does. TCP connections always specify their ' +
-          'endpoint in the path.',
+        'host. If disabled, only the host does. TCP connections always specify their ' +
+        'endpoint in the path.',
     }),
     allowedOrigins: allowedOrigins('open TCP connections here'),
     connectionAuth: choice(['direct', 'always', 'off'], {
       reload: true,
       help:
         'Handling of connection-based authentication (NTLM, Negotiate). direct: a directly ' +
-          'connected client stays logged in for its connection, while a client behind a proxy ' +
-          'logs in again on each request. always: also keep the login for clients behind ' +
-          'trusted_proxies, which requires a separate connection per client. off: no special ' +
-          'handling; Go Piko agents then share logins between clients.',
+        'connected client stays logged in for its connection, while a client behind a proxy ' +
+        'logs in again on each request. always: also keep the login for clients behind ' +
+        'trusted_proxies, which requires a separate connection per client. off: no special ' +
+        'handling; Go Piko agents then share logins between clients.',
     }),
     tls: proxyTlsSection(
       unusedClientTlsSection(
@@ -126,19 +133,22 @@ export const proxySection = section(
     links: flag({
       help:
         'Whether browsers may open an endpoint with an expiring share link (piko token ' +
-          'create --link) wherever a token would grant access. Requires keys in auth.',
+        'create --link) wherever a token would grant access. Requires keys in auth.',
     }),
     login: proxyLoginSection,
     forward: section(
       { tls: clientTlsSection('a forward auth server') },
-      { reload: true, help: 'Settings for connections to the forward_url of every rule that allows forward.' },
+      {
+        reload: true,
+        help: 'Settings for connections to the forward_url of every rule that allows forward.',
+      },
     ),
     errorDetail: flag({
       reload: true,
       help:
         'Whether to tell clients why a service did not respond, in a "reason" property next ' +
-          'to "error" in the JSON, such as "dial tcp 10.0.0.7:3000: connection refused". This ' +
-          'exposes internal addresses. The access log always includes the reason.',
+        'to "error" in the JSON, such as "dial tcp 10.0.0.7:3000: connection refused". This ' +
+        'exposes internal addresses. The access log always includes the reason.',
     }),
     accessLog: accessLogSection,
     endpointMetrics: integer({
@@ -147,7 +157,7 @@ export const proxySection = section(
       reload: 'workers',
       help:
         'Number of endpoints that get their own metrics (piko_endpoint_*), chosen by request ' +
-          'count. The rest are counted under the endpoint "other". 0 disables these metrics.',
+        'count. The rest are counted under the endpoint "other". 0 disables these metrics.',
     }),
     limits: section(
       {
@@ -157,9 +167,9 @@ export const proxySection = section(
           reload: true,
           help:
             'How long an address is banned (gets no response) after it floods a TCP ' +
-              'connection with empty frames, sends a request head that never ends, sends more ' +
-              'than 20 oversized or non-HTTP heads within a second, or sends more than 100 bad ' +
-              'tokens. The ban grows up to eightfold if the flood continues. 0 disables bans.',
+            'connection with empty frames, sends a request head that never ends, sends more ' +
+            'than 20 oversized or non-HTTP heads within a second, or sends more than 100 bad ' +
+            'tokens. The ban grows up to eightfold if the flood continues. 0 disables bans.',
         }),
       },
       { help: 'Limits for clients. Trusted proxies are exempt.' },
@@ -170,30 +180,30 @@ export const proxySection = section(
         reload: true,
         help:
           'How long a client may pause while sending a request body, before the response has ' +
-            'started. It then gets a 408. Time spent waiting for the upstream to read does not ' +
-            'count. 0 disables the timeout.',
+          'started. It then gets a 408. Time spent waiting for the upstream to read does not ' +
+          'count. 0 disables the timeout.',
       }),
       readHeaderTimeoutMs: duration({
         default: '10s',
         reload: true,
         help:
           'How long a client may take to send the request headers. Also limits the TLS ' +
-            'handshake, using the value at process startup.',
+          'handshake, using the value at process startup.',
       }),
       writeTimeoutMs: duration({
         default: '5m',
         reload: true,
         help:
           'How long a client may go without reading a pending response before its connection ' +
-            'is closed. 0 disables the timeout.',
+          'is closed. 0 disables the timeout.',
       }),
       halfCloseTimeoutMs: duration({
         default: '10s',
         reload: true,
         help:
           'How long to keep a connection without response data after the client has ' +
-            'half-closed it. The client is then treated as disconnected, since a half-close ' +
-            'can look the same as a full close. 0 disables the timeout.',
+          'half-closed it. The client is then treated as disconnected, since a half-close ' +
+          'can look the same as a full close. 0 disables the timeout.',
       }),
       idleTimeoutMs: duration({
         default: '5m',
@@ -207,9 +217,9 @@ export const proxySection = section(
         help: 'Maximum size of a request or response head. A larger request gets a 431.',
       }),
       maxHeaders: integer({
-        default: RECEIVED_FIELDS_MAX,
+        default: REQUEST_HEADERS_MAX,
         min: 1,
-        max: RECEIVED_FIELDS_MAX,
+        max: REQUEST_HEADERS_MAX,
         reload: 'workers',
         help: 'Maximum number of request headers. A request with more gets a 431.',
       }),
@@ -218,8 +228,8 @@ export const proxySection = section(
         reload: true,
         help:
           'Minimum request body rate in bytes per second, averaged over 30 seconds and ' +
-            'enforced until the response starts. A slower request gets a 408. 0 disables the ' +
-            'limit.',
+          'enforced until the response starts. A slower request gets a 408. 0 disables the ' +
+          'limit.',
       }),
     }),
     http2: section(
@@ -229,7 +239,7 @@ export const proxySection = section(
           reload: 'workers',
           help:
             'Whether clients may use HTTP/2, which gRPC requires. Negotiated by ALPN over ' +
-              'TLS, and by prior knowledge (h2c) otherwise.',
+            'TLS, and by prior knowledge (h2c) otherwise.',
         }),
         maxConcurrentStreams: integer({
           default: 250,
@@ -244,15 +254,15 @@ export const proxySection = section(
           reload: true,
           help:
             'Maximum stream resets per second on one connection. If a client exceeds it, the ' +
-              'connection is closed and its address is banned as for a flood.',
+            'connection is closed and its address is banned as for a flood.',
         }),
         websocket: flag({
           default: false,
           reload: 'workers',
           help:
             'Whether to allow WebSockets over HTTP/2 (RFC 8441). Browsers then share one ' +
-              'connection between WebSockets and other requests, instead of opening one per ' +
-              'WebSocket.',
+            'connection between WebSockets and other requests, instead of opening one per ' +
+            'WebSocket.',
         }),
       },
       { help: 'HTTP/2 settings. The limits in proxy.http also apply.' },
@@ -261,13 +271,13 @@ export const proxySection = section(
   {
     help: 'The port that receives client requests.',
     *advise({ hosts, affinity, routes, access }) {
-      yield* unreachedAccessRules(access)
-      yield* unreachableRules(hosts)
-      yield* unreachedRules({ affinity, routes })
+      yield* findShadowedAccessRules(access)
+      yield* findDuplicateHostRules(hosts)
+      yield* findShadowedRules({ affinity, routes })
     },
     *check({ auth, access, hosts, links, tls, proxyProtocol, trustedProxies }) {
-      yield* clashingRules(hosts)
-      if (!isAuthEnabled(auth)) yield* keylessRules(access)
+      yield* findConflictingHostRules(hosts)
+      if (!isAuthEnabled(auth)) yield* findTokenRulesWithoutKeys(access)
       if (links && !isAuthEnabled(auth)) {
         yield { at: 'links', text: 'links: missing keys in proxy.auth to verify them with' }
       }
@@ -275,7 +285,7 @@ export const proxySection = section(
         yield { at: 'proxyProtocol', text: 'proxy protocol: missing trusted proxies' }
       }
       if (tls.passthrough === 'on' && isAuthEnabled(auth)) {
-        yield { at: 'tls', text: `tls: ${unchecked('tokens')}` }
+        yield { at: 'tls', text: `tls: ${passthroughAuthError('tokens')}` }
       }
     },
   },

@@ -2,7 +2,7 @@ import { flag } from '../../config/schema/number-fields.ts'
 import { type ConfigOf, type Diagnostic, items, section } from '../../config/schema/section.ts'
 import { address, text } from '../../config/schema/text-fields.ts'
 import { endpointIdError } from '../../net/endpoint-id.ts'
-import { networks } from '../../net/limits/settings.ts'
+import { cidrList } from '../../net/limits/settings.ts'
 
 /** The maximum number of ports in the range. */
 export const RANGE_SIZE_MAX = 10_000
@@ -23,17 +23,17 @@ const portSection = section(
       ifEmpty: 'refused',
       help: 'Tenant that owns the endpoint, from upstream.tenants.',
     }),
-    networks: networks({
+    networks: cidrList({
       ifEmpty: 'refused',
       help: 'Addresses or CIDR ranges (10.0.0.0/8) that may connect without a token.',
     }),
     public: flag({ help: 'Whether anyone may connect without a token.' }),
   },
   {
-    *check({ endpoint, tenant, networks: listed, public: isPublic }) {
+    *check({ endpoint, tenant, networks: allowlist, public: isPublic }) {
       const error = endpointIdError(endpoint, tenant)
       if (error !== undefined) yield { at: 'endpoint', text: error }
-      if (isPublic && listed.length > 0) yield { at: 'public', text: PUBLIC_WITH_NETWORKS }
+      if (isPublic && allowlist.length > 0) yield { at: 'public', text: PUBLIC_WITH_NETWORKS }
     },
   },
 )
@@ -45,7 +45,7 @@ export const tcpPortsSetting = items(portSection, {
   called: { noun: 'endpoint', by: 'endpoint' },
   help:
     'TCP ports that each forward to one endpoint, for clients such as ssh and psql. If the ' +
-      'endpoint requires a token, the port must set networks or public.',
+    'endpoint requires a token, the port must set networks or public.',
 })
 
 /** `proxy.tcp_port_range` */
@@ -53,10 +53,10 @@ export const tcpPortRangeSetting = text({
   ifEmpty: 'harmless',
   reload: true,
   allowed: `a range of at most ${RANGE_SIZE_MAX} ports, such as 20000-20999`,
-  check: (range) => (range === '' || rangeOf(range) ? undefined : 'not a port range'),
+  check: (range) => (range === '' || parsePortRange(range) ? undefined : 'not a port range'),
   help:
     'Range from which "piko admin port open" allocates ports, on the host of bind_addr. Use ' +
-      'the same range on all nodes.',
+    'the same range on all nodes.',
 })
 
 export interface TcpPortSettings {
@@ -65,19 +65,19 @@ export interface TcpPortSettings {
 }
 
 /** Parses `first-last`. Returns undefined if the range is invalid. */
-export function rangeOf(range: string): { first: number; last: number } | undefined {
+export function parsePortRange(range: string): { first: number; last: number } | undefined {
   const [, first = 0, last = 0] = /^(\d{1,5})-(\d{1,5})$/.exec(range)?.map(Number) ?? []
   const isValid = first > 0 && first <= last && last <= 65_535 && last - first < RANGE_SIZE_MAX
   return isValid ? { first, last } : undefined
 }
 
 export function isInRange(range: string, port: number): boolean {
-  const { first = 1, last = 0 } = rangeOf(range) ?? {}
+  const { first = 1, last = 0 } = parsePortRange(range) ?? {}
   return port >= first && port <= last
 }
 
 /** Reports too many ports, and ports whose tenant does not exist. */
-export function* tcpPortMistakes(
+export function* validateTcpPorts(
   { tcpPorts }: TcpPortSettings,
   tenants: readonly { readonly id: string }[],
 ): Generator<Diagnostic> {
@@ -86,7 +86,7 @@ export function* tcpPortMistakes(
   }
   for (const { endpoint, tenant } of tcpPorts) {
     if (tenant === '' || tenants.some(({ id }) => id === tenant)) continue
-    const mistake = `tcp_ports: the tenant ${tenant} of ${endpoint} is not in upstream.tenants`
-    yield { at: 'proxy', text: mistake }
+    const message = `tcp_ports: the tenant ${tenant} of ${endpoint} is not in upstream.tenants`
+    yield { at: 'proxy', text: message }
   }
 }

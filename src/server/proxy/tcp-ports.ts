@@ -4,13 +4,13 @@ import { abortSocket } from '../../net/socket/abort-socket.ts'
 import { boundPort, listen } from '../../net/socket/listen.ts'
 import { toError } from '../../std/errors.ts'
 import { formatHostPort, type HostPort } from '../../std/host-port.ts'
-import { namesClients, type PortLookup, type TcpPort } from '../access/tcp-port.ts'
+import { authorizesClients, type PortLookup, type TcpPort } from '../access/tcp-port.ts'
 import { isInRange, type TcpPortSettings } from './tcp-port-settings.ts'
 
 /** How often to retry ports that failed to bind, and to close expired ones. */
-const CHECK_MS = 1_000
+const RECONCILE_INTERVAL_MS = 1_000
 
-interface Settings extends TcpPortSettings {
+interface TcpPortsSettings extends TcpPortSettings {
   readonly bindAddr: HostPort
   readonly tls: { readonly clientCas: string }
 }
@@ -18,7 +18,7 @@ interface Settings extends TcpPortSettings {
 export interface TcpPortsOptions {
   /** Applies the proxy port's limits, and calls `next` if this process serves the socket. */
   readonly admit: (socket: Socket, name: string, next: () => void) => void
-  readonly carry: (socket: Socket, port: TcpPort, current: PortLookup) => void
+  readonly dispatch: (socket: Socket, port: TcpPort, current: PortLookup) => void
   /** Called when open connections must be re-evaluated. */
   readonly changed: () => void
 }
@@ -32,14 +32,14 @@ export interface ListedPort {
   readonly failure: string | undefined
 }
 
-interface Listener {
+interface PortListener {
   readonly server: Server
   /** Resolves when the latest attempt to listen has finished. */
-  tried: Promise<void>
+  listenAttempt: Promise<void>
   failure: string | undefined
 }
 
-const OUTSIDE = "it is outside this node's proxy.tcp_port_range"
+const OUTSIDE_RANGE = "it is outside this node's proxy.tcp_port_range"
 
 /**
  * A node's TCP ports: those in the config file, and those that operators have opened in the range.
@@ -55,7 +55,7 @@ export class TcpPorts {
    * True if the proxy port requires mTLS. A TCP port may bypass that only by explicitly setting
    * `networks` or `public`.
    */
-  private needsCertificates = false
+  private requiresClientCerts = false
   /**
    * The configured ports, keyed by address and endpoint, so that an open connection never carries
    * over when its port is reassigned to another endpoint.
@@ -63,13 +63,13 @@ export class TcpPorts {
   private fixed = new Map<string, TcpPort & { readonly address: HostPort }>()
   /** The ports opened at run time, by port number. */
   private readonly opened = new Map<string, TcpPort>()
-  private readonly listeners = new Map<string, Listener>()
+  private readonly listeners = new Map<string, PortListener>()
   private readonly sockets = new Set<Socket>()
   /** Set while listening. */
   private timer: NodeJS.Timeout | undefined
-  private readonly followSoon = oncePerMicrotask(() => this.follow())
+  private readonly scheduleReconcile = oncePerMicrotask(() => this.reconcile())
 
-  constructor(settings: Settings, options: TcpPortsOptions) {
+  constructor(settings: TcpPortsSettings, options: TcpPortsOptions) {
     this.options = options
     this.host = settings.bindAddr.host
     this.configure(settings)
@@ -79,8 +79,8 @@ export class TcpPorts {
     return this.sockets.size
   }
 
-  configure({ tcpPorts, tcpPortRange, tls }: Settings): void {
-    this.needsCertificates = tls.clientCas !== ''
+  configure({ tcpPorts, tcpPortRange, tls }: TcpPortsSettings): void {
+    this.requiresClientCerts = tls.clientCas !== ''
     this.range = tcpPortRange
     this.fixed = new Map(
       tcpPorts.map(({ bindAddr: address, endpoint, tenant, networks, public: isPublic }) => [
@@ -106,10 +106,10 @@ export class TcpPorts {
       return { port, number, isFixed: true, failure }
     })
     const opened = [...this.opened]
-      .filter(([, port]) => !hasEnded(port))
+      .filter(([, port]) => !hasExpired(port))
       .map(([name, port]) => {
         const isOutside = !isInRange(this.range, Number(name))
-        const failure = isOutside ? OUTSIDE : this.listeners.get(name)?.failure
+        const failure = isOutside ? OUTSIDE_RANGE : this.listeners.get(name)?.failure
         return { port, number: Number(name), isFixed: false, failure }
       })
     return [...fixed, ...opened].toSorted((a, b) => a.number - b.number)
@@ -117,14 +117,16 @@ export class TcpPorts {
 
   /** Starts listening. A port that fails to bind gets a `failure` and is retried. */
   async listen(): Promise<void> {
-    this.timer = setInterval(() => this.follow(), CHECK_MS).unref()
+    this.timer = setInterval(() => this.reconcile(), RECONCILE_INTERVAL_MS).unref()
     await this.settled()
   }
 
   /** Resolves once every port is listening or has a `failure`. */
   async settled(): Promise<void> {
-    this.follow()
-    await Promise.all(Array.from(this.listeners.values(), async ({ tried }) => tried))
+    this.reconcile()
+    await Promise.all(
+      Array.from(this.listeners.values(), async ({ listenAttempt }) => listenAttempt),
+    )
   }
 
   /** Serves a connection to the named port. Another process may have accepted it. */
@@ -135,7 +137,7 @@ export class TcpPorts {
       if (port === undefined) return void socket.destroy()
       this.sockets.add(socket)
       socket.once('close', () => this.sockets.delete(socket))
-      this.options.carry(socket, port, () => this.get(name))
+      this.options.dispatch(socket, port, () => this.get(name))
     })
   }
 
@@ -152,22 +154,22 @@ export class TcpPorts {
   }
 
   private get(name: string): TcpPort | undefined {
-    const isOfRange = isInRange(this.range, Number(name))
-    const port = (isOfRange ? this.opened : this.fixed).get(name)
-    if (port === undefined || hasEnded(port)) return undefined
-    return namesClients(port) || !this.needsCertificates ? port : undefined
+    const isRangePort = isInRange(this.range, Number(name))
+    const port = (isRangePort ? this.opened : this.fixed).get(name)
+    if (port === undefined || hasExpired(port)) return undefined
+    return authorizesClients(port) || !this.requiresClientCerts ? port : undefined
   }
 
   private changed(): void {
     this.options.changed()
-    this.followSoon()
+    this.scheduleReconcile()
   }
 
   /**
    * Reconciles the listening sockets with the ports. Closes first, because a new port may reuse an
    * old address.
    */
-  private follow(): void {
+  private reconcile(): void {
     if (this.timer === undefined) return
     for (const name of this.listeners.keys()) if (!this.get(name)) this.unbind(name)
     for (const [name, { address }] of this.fixed) if (this.get(name)) this.bind(name, address)
@@ -177,12 +179,17 @@ export class TcpPorts {
   }
 
   private bind(name: string, address: HostPort): void {
-    const known = this.listeners.get(name)
-    if (known !== undefined && (known.failure === undefined || known.server.listening)) return
+    const existing = this.listeners.get(name)
+    if (existing !== undefined && (existing.failure === undefined || existing.server.listening))
+      return
     const server = createServer({ pauseOnConnect: true, noDelay: true }, (socket) =>
       this.accept(socket, name),
     )
-    const listener: Listener = { server, failure: known?.failure, tried: Promise.resolve() }
+    const listener: PortListener = {
+      server,
+      failure: existing?.failure,
+      listenAttempt: Promise.resolve(),
+    }
     const attempt = async (): Promise<void> => {
       await listen(server, address, 'TCP')
       listener.failure = undefined
@@ -190,7 +197,7 @@ export class TcpPorts {
       if (this.listeners.get(name) !== listener) server.close()
     }
     this.listeners.set(name, listener)
-    listener.tried = attempt().catch((error: unknown) => {
+    listener.listenAttempt = attempt().catch((error: unknown) => {
       listener.failure = toError(error).message
     })
   }
@@ -202,6 +209,6 @@ export class TcpPorts {
   }
 }
 
-export function hasEnded({ untilMs }: TcpPort): boolean {
+export function hasExpired({ untilMs }: TcpPort): boolean {
   return untilMs !== undefined && Date.now() >= untilMs
 }

@@ -2,7 +2,7 @@ import type { Server, Socket } from 'node:net'
 import { type ClientHello, ClientHelloReader } from '../../first-bytes/client-hello.ts'
 import type { LocalReply } from '../../net/http/local-reply.ts'
 import { addFirstStep, readFirstBytes } from '../../net/socket/first-bytes.ts'
-import { type EdgeRequest, endpointOfHost, isAgentHost } from '../edge/edge-request.ts'
+import { type EdgeRequest, endpointFromHost, isAgentHost } from '../edge/edge-request.ts'
 import type { EndpointPolicies } from '../access/endpoint-policy.ts'
 import type { Dispatch } from './dispatch.ts'
 
@@ -63,31 +63,31 @@ export class TlsPassthrough {
     let isDecided = false
     readFirstBytes(socket, {
       timeoutMs: helloMs(),
-      take: (chunk) => {
+      onChunk: (chunk) => {
         hello = reader.read(chunk)
         return hello !== undefined
       },
       done: () => {
         isDecided = true
-        if (hello?.kind !== 'hello' || !this.carry(socket, hello.serverName)) next()
+        if (hello?.kind !== 'hello' || !this.tryPassThrough(socket, hello.serverName)) next()
       },
     })
-    if (!isDecided) this.watch(socket)
+    if (!isDecided) this.track(socket)
   }
 
-  private watch(socket: Socket): void {
+  private track(socket: Socket): void {
     if (this.sockets.has(socket)) return
     this.sockets.add(socket)
     socket.once('close', () => this.sockets.delete(socket))
   }
 
   /** Returns false if the port should terminate TLS for the connection instead. */
-  private carry(socket: Socket, host = ''): boolean {
+  private tryPassThrough(socket: Socket, host = ''): boolean {
     const { dispatch, hasCertificate, agentHost } = this.options
-    const otherwise = hasCertificate ? undefined : UNKNOWN_NAME
-    const request = tlsRequest(host, !isAgentHost(host, agentHost()))
-    if (!dispatch.tls(socket, request, otherwise)) return false
-    this.watch(socket)
+    const fallbackReply = hasCertificate ? undefined : UNKNOWN_NAME
+    const request = toTlsRequest(host, !isAgentHost(host, agentHost()))
+    if (!dispatch.tls(socket, request, fallbackReply)) return false
+    this.track(socket)
     this.connectionCount += 1
     socket.once('close', () => (this.connectionCount -= 1))
     return true
@@ -98,9 +98,9 @@ export class TlsPassthrough {
  * Builds the synthetic request that represents a TLS connection in access control, metrics and
  * logs.
  */
-function tlsRequest(host: string, isNamedByHost: boolean): EdgeRequest {
+function toTlsRequest(host: string, isNamedByHost: boolean): EdgeRequest {
   const protocol = 'TLS'
-  const endpointId = isNamedByHost ? endpointOfHost(host) : undefined
-  const place = { host, endpointId, isNamedByHost, target: '' }
-  return { ...place, protocol, method: protocol, isTcp: true, body: 'none', fields: [] }
+  const endpointId = isNamedByHost ? endpointFromHost(host) : undefined
+  const destination = { host, endpointId, isNamedByHost, target: '' }
+  return { ...destination, protocol, method: protocol, isTcp: true, body: 'none', headers: [] }
 }

@@ -12,7 +12,7 @@ import {
 import { DAY_MS } from '../../std/duration.ts'
 
 const [MINUTE_MS, YEARS_MS] = [60_000, 730 * DAY_MS]
-const BAN = { ...kindOf('ban'), takesAccessAway: true }
+const BAN = { ...kindOf('ban'), revokesAccess: true }
 
 /** Starts nodes with the given clock offsets and lets them compare clocks. */
 async function clusterWith(...aheads: number[]) {
@@ -45,12 +45,15 @@ test.each([
   { aheads: [YEARS_MS, 0, 0], faults: [1, 0, 0], takes: [false, true, true] },
   { aheads: [0, 2 * MINUTE_MS], faults: [1, 1], takes: [true, true] },
   { aheads: [0, YEARS_MS], faults: [1, 1], takes: [false, false] },
-])('ClusterClock: with clock offsets $aheads, whether each node accepts time-dependent writes ' +
-  'is $takes', async (row) => {
-  const { nodes } = await clusterWith(...row.aheads)
-  expect(nodes.map((node) => node.faults().length)).toEqual(row.faults)
-  expect(await Promise.all(nodes.map(takesTimed))).toEqual(row.takes)
-})
+])(
+  'ClusterClock: with clock offsets $aheads, whether each node accepts time-dependent writes ' +
+    'is $takes',
+  async (row) => {
+    const { nodes } = await clusterWith(...row.aheads)
+    expect(nodes.map((node) => node.faults().length)).toEqual(row.faults)
+    expect(await Promise.all(nodes.map(takesTimed))).toEqual(row.takes)
+  },
+)
 
 test.each([YEARS_MS, -YEARS_MS, -10 * MINUTE_MS])(
   'ClusterClock: of two clocks, the one that jumps by %d ms is treated as skewed until it is ' +
@@ -62,10 +65,10 @@ test.each([YEARS_MS, -YEARS_MS, -10 * MINUTE_MS])(
     await compareAgain()
     expect(await takesTimed(nodes[0])).toBe(true)
     for (const node of nodes) {
-      const { earliestMs, latestMs } = await node.time()
+      const { earliestMs, latestMs } = await node.getClusterTime()
       expect([earliestMs, latestMs]).toEqual([Date.now(), Date.now()])
     }
-    expect(nodes[1].readings().clockOffsetMs).toBeCloseTo(jumpMs, -4)
+    expect(nodes[1].getStats().clockOffsetMs).toBeCloseTo(jumpMs, -4)
     clocks[1].aheadMs = 0
     await compareAgain()
     expect(nodes.flatMap((node) => node.faults())).toEqual([])
@@ -92,7 +95,7 @@ test.each([YEARS_MS, -YEARS_MS])(
     const [right, , wrong] = nodes
     await right.put(TENANT, 'acme', {})
     await wrong.delete(TENANT, 'acme')
-    const { latestMs } = await wrong.time()
+    const { latestMs } = await wrong.getClusterTime()
     expect(await wrong.put(BAN, 'shop', {}, latestMs + MINUTE_MS)).toMatchObject({
       warnings: [expect.stringMatching(/node n2 is 730 days (ahead of|behind) the others/)],
     })

@@ -3,17 +3,17 @@ import type { Timers } from '../../net/loop/timers.ts'
 import { DAY_MS, formatDuration } from '../../std/duration.ts'
 import { type Calls, defineCall, handler, noBody } from '../rpc/call.ts'
 import type { Fault } from '../problems/problem-list.ts'
-import type { Written } from './record-backend.ts'
+import type { WriteResult } from './record-backend.ts'
 import { RecordError } from './record-set.ts'
 
 /** The maximum clock skew at which two clocks are considered to agree. */
 export const SKEW_MAX_MS = 30_000
 /** A node whose clock is off by more than this rejects time-dependent writes. */
-const FAR_OFF_MS = 300_000
+const SEVERE_SKEW_MS = 300_000
 
-const COMPARE_MS = 5_000
+const COMPARE_INTERVAL_MS = 5_000
 /** How long a clock sample stays valid, so that a node that is gone eventually stops counting. */
-const READING_KEPT_MS = 30_000
+const SAMPLE_TTL_MS = 30_000
 /** How many peers to sample. A majority of the sample very likely reflects the whole cluster. */
 const PEERS_MAX = 6
 
@@ -27,7 +27,7 @@ interface ClusterClockOptions {
 }
 
 /** A wall-clock sample (`dateMs`) and the local monotonic time at which it was taken (`atMs`). */
-interface Reading {
+interface ClockSample {
   readonly dateMs: number
   readonly atMs: number
 }
@@ -60,44 +60,44 @@ export class ClusterClock {
   readonly handler = handler(READ_CLOCK, () => this.options.timers.dateMs())
   private readonly options: ClusterClockOptions
   /** The latest sample from each clock, by source name: `node a`, `the database`. */
-  private readonly readings = new Map<string, Reading>()
+  private readonly samples = new Map<string, ClockSample>()
   /** A sample of the local clock from when a majority last agreed with it. */
-  private confirmed: Reading | undefined
-  private asked = { atMs: Number.NEGATIVE_INFINITY, ids: '' }
+  private lastAgreedSample: ClockSample | undefined
+  private lastComparison = { atMs: Number.NEGATIVE_INFINITY, ids: '' }
 
   constructor(options: ClusterClockOptions) {
     this.options = options
   }
 
   /** Records the current time reported by another clock. */
-  heard(owner: string, dateMs: number): void {
+  recordSample(source: string, dateMs: number): void {
     if (!Number.isSafeInteger(dateMs)) return
-    this.readings.set(owner, { dateMs, atMs: this.options.timers.nowMs() })
+    this.samples.set(source, { dateMs, atMs: this.options.timers.nowMs() })
     const { status } = this.read()
-    if (status === 'agreed') this.confirmed = this.ownReading()
+    if (status === 'agreed') this.lastAgreedSample = this.sampleLocalClock()
   }
 
   /** Compares the clocks if the interval has elapsed or the set of sampled peers has changed. */
   tick(): void {
-    const isDue = this.options.timers.nowMs() - this.asked.atMs >= COMPARE_MS
-    if (isDue || this.peerIds().join() !== this.asked.ids) void this.compare()
+    const isDue = this.options.timers.nowMs() - this.lastComparison.atMs >= COMPARE_INTERVAL_MS
+    if (isDue || this.selectPeerIds().join() !== this.lastComparison.ids) void this.compare()
   }
 
   /** Samples the peers' clocks now. Never rejects. */
   async compare(): Promise<void> {
-    const ids = this.peerIds()
-    this.asked = { atMs: this.options.timers.nowMs(), ids: ids.join() }
-    await Promise.all(ids.map(async (id) => this.ask(id)))
+    const ids = this.selectPeerIds()
+    this.lastComparison = { atMs: this.options.timers.nowMs(), ids: ids.join() }
+    await Promise.all(ids.map(async (id) => this.samplePeer(id)))
   }
 
   /**
    * Samples one peer's clock, if the peer supports it. Never rejects: a peer that does not respond
    * is not counted.
    */
-  async ask(nodeId: string): Promise<void> {
-    if (!this.tellingIds().includes(nodeId)) return
+  async samplePeer(nodeId: string): Promise<void> {
+    if (!this.getCapablePeerIds().includes(nodeId)) return
     const dateMs = await this.options.calls.call(nodeId, READ_CLOCK, null).catch(() => Number.NaN)
-    this.heard(`node ${nodeId}`, dateMs)
+    this.recordSample(`node ${nodeId}`, dateMs)
   }
 
   /**
@@ -110,96 +110,102 @@ export class ClusterClock {
   }
 
   read(): ClusterTime {
-    const own = this.ownReading()
-    const others = this.otherTimes(own.atMs).sort((a, b) => a - b)
-    const offsetMs = own.dateMs - (others[others.length >> 1] ?? own.dateMs)
-    const all = [own.dateMs, ...others]
-    const agreedMs = all.find((one) => 2 * within(all, one, SKEW_MAX_MS).length > all.length)
-    if (agreedMs === own.dateMs) return { ...spanOf([agreedMs]), offsetMs, status: 'agreed' }
+    const local = this.sampleLocalClock()
+    const others = this.estimateRemoteTimes(local.atMs).sort((a, b) => a - b)
+    const offsetMs = local.dateMs - (others[others.length >> 1] ?? local.dateMs)
+    const all = [local.dateMs, ...others]
+    const agreedMs = all.find(
+      (timeMs) => 2 * filterWithin(all, timeMs, SKEW_MAX_MS).length > all.length,
+    )
+    if (agreedMs === local.dateMs) return { ...toTimeRange([agreedMs]), offsetMs, status: 'agreed' }
     if (agreedMs !== undefined) {
-      const isFar = Math.abs(own.dateMs - agreedMs) > FAR_OFF_MS
-      return { ...spanOf([agreedMs]), offsetMs, status: isFar ? 'far-off' : 'disputed' }
+      const isSevere = Math.abs(local.dateMs - agreedMs) > SEVERE_SKEW_MS
+      return { ...toTimeRange([agreedMs]), offsetMs, status: isSevere ? 'far-off' : 'disputed' }
     }
-    const steady = this.confirmed ? within(all, timeAt(this.confirmed, own.atMs), FAR_OFF_MS) : []
-    const isFar = Math.abs(offsetMs) > FAR_OFF_MS && !steady.includes(own.dateMs)
-    const span = spanOf(steady.length > 0 ? steady : all)
-    return { ...span, offsetMs, status: isFar ? 'far-off' : 'disputed' }
+    const steady = this.lastAgreedSample
+      ? filterWithin(all, extrapolate(this.lastAgreedSample, local.atMs), SEVERE_SKEW_MS)
+      : []
+    const isSevere = Math.abs(offsetMs) > SEVERE_SKEW_MS && !steady.includes(local.dateMs)
+    const span = toTimeRange(steady.length > 0 ? steady : all)
+    return { ...span, offsetMs, status: isSevere ? 'far-off' : 'disputed' }
   }
 
   /** Describes the local clock's skew, or is undefined if a majority agrees with it. */
   get fault(): Fault | undefined {
     const { status, offsetMs } = this.read()
     if (status === 'agreed') return undefined
-    const byMs = Math.round(Math.abs(offsetMs) / 1_000) * 1_000
-    const by = byMs < 2 * DAY_MS ? formatDuration(byMs) : `${Math.round(byMs / DAY_MS)} days`
-    const [only, ...more] = this.readings.keys()
+    const skewMs = Math.round(Math.abs(offsetMs) / 1_000) * 1_000
+    const skew =
+      skewMs < 2 * DAY_MS ? formatDuration(skewMs) : `${Math.round(skewMs / DAY_MS)} days`
+    const [only, ...more] = this.samples.keys()
     const others = more.length === 0 ? `that of ${only}` : 'the others'
-    const way = offsetMs > 0 ? 'ahead of' : 'behind'
+    const direction = offsetMs > 0 ? 'ahead of' : 'behind'
     return {
       code: 'clock-skew',
-      text: `the clock of node ${this.options.nodeId} is ${by} ${way} ${others}`,
-      remedy: 'correct the clocks of the nodes and the database, and keep them synchronized with NTP',
+      text: `the clock of node ${this.options.nodeId} is ${skew} ${direction} ${others}`,
+      remedy:
+        'correct the clocks of the nodes and the database, and keep them synchronized with NTP',
     }
   }
 
-  get isFarOff(): boolean {
+  get isSeverelySkewed(): boolean {
     return this.read().status === 'far-off'
   }
 
   /**
    * Rejects with a RecordError if the local clock is still badly skewed after a fresh comparison.
    */
-  async confirmOrRefuse(): Promise<void> {
+  async rejectIfSkewed(): Promise<void> {
     await this.compare()
-    if (!this.isFarOff) return
+    if (!this.isSeverelySkewed) return
     const text = `this change depends on time, and ${this.fault?.text}; set it, or use another node`
     throw new RecordError('wrong-clock', text)
   }
 
   /** The clock skew warnings to include in the response to a time-dependent write. */
-  get doubt(): Pick<Written, 'warnings'> {
+  get skewWarnings(): Pick<WriteResult, 'warnings'> {
     const { fault } = this
     return fault ? { warnings: [`${fault.text}, so the times of this change may be wrong`] } : {}
   }
 
-  private ownReading(): Reading {
+  private sampleLocalClock(): ClockSample {
     const { timers } = this.options
     return { dateMs: timers.dateMs(), atMs: timers.nowMs() }
   }
 
-  private otherTimes(nowMs: number): number[] {
-    for (const [owner, { atMs }] of this.readings) {
-      if (nowMs - atMs > READING_KEPT_MS) this.readings.delete(owner)
+  private estimateRemoteTimes(nowMs: number): number[] {
+    for (const [source, { atMs }] of this.samples) {
+      if (nowMs - atMs > SAMPLE_TTL_MS) this.samples.delete(source)
     }
-    return Array.from(this.readings.values(), (reading) => timeAt(reading, nowMs))
+    return Array.from(this.samples.values(), (sample) => extrapolate(sample, nowMs))
   }
 
   /**
    * Returns the peers that follow this node in ID order, so that every node is sampled equally
    * often.
    */
-  private peerIds(): string[] {
+  private selectPeerIds(): string[] {
     const { nodeId } = this.options
-    const ids = this.tellingIds().sort()
+    const ids = this.getCapablePeerIds().sort()
     const ring = [...ids.filter((id) => id > nodeId), ...ids.filter((id) => id < nodeId)]
     return ring.slice(0, PEERS_MAX)
   }
 
-  private tellingIds(): string[] {
+  private getCapablePeerIds(): string[] {
     return [...this.options.nodes()]
       .filter(({ status, features }) => status === 'reachable' && features.has('tells-time'))
       .map(({ id }) => id)
   }
 }
 
-function timeAt({ dateMs, atMs }: Reading, nowMs: number): number {
+function extrapolate({ dateMs, atMs }: ClockSample, nowMs: number): number {
   return Math.round(dateMs + nowMs - atMs)
 }
 
-function within(times: readonly number[], timeMs: number, distanceMs: number): number[] {
+function filterWithin(times: readonly number[], timeMs: number, distanceMs: number): number[] {
   return times.filter((other) => Math.abs(other - timeMs) <= distanceMs)
 }
 
-function spanOf(times: readonly number[]): Pick<ClusterTime, 'earliestMs' | 'latestMs'> {
+function toTimeRange(times: readonly number[]): Pick<ClusterTime, 'earliestMs' | 'latestMs'> {
   return { earliestMs: Math.min(...times), latestMs: Math.max(...times) }
 }

@@ -2,36 +2,36 @@ import type { Logger } from '../../log/logger.ts'
 import { describeError, toError } from '../../std/errors.ts'
 import { SerialQueue } from '../../std/serial-queue.ts'
 import type { Timers } from '../../net/loop/timers.ts'
-import { DatabaseHealth, faultOf, remedyFor } from '../database/database-health.ts'
+import { DatabaseHealth, toDatabaseFault, findRemedy } from '../database/database-health.ts'
 import type { Fault } from '../problems/problem-list.ts'
 import { isWitness, mayBeDeleted } from './history.ts'
 import {
-  type WrittenRecords,
+  type WriteResultWithRecords,
   type RecordBackend,
-  type Written,
-  writtenOf,
+  type WriteResult,
+  toWriteResult,
 } from './record-backend.ts'
 import { RecordError } from './record-set.ts'
-import type { RecordSharing, SharingOptions } from './record-sharing.ts'
+import type { RecordReplicator, ReplicationOptions } from './record-replicator.ts'
 import { type Cursor, type RecordTable, NO_CURSOR, ROWS_MAX } from './record-table.ts'
-import { type RecordId, type SharedRecord, idOf, isNewerThan } from './record.ts'
+import { type RecordId, type SharedRecord, formatRecordId, isNewerThan } from './record.ts'
 import type { Replica } from './replica.ts'
 
 /** The delay between sync rounds while the database is up, and while it is down. */
-const POLL_MS = 250
+const POLL_INTERVAL_MS = 250
 const RETRY_MS = 1_000
 /** How often the node checks that the database is writable, while it is healthy. */
-const PROBE_MS = 10_000
+const PROBE_INTERVAL_MS = 10_000
 /** The maximum number of attempts for a write that keeps conflicting with other nodes. */
-const DRAFTS_MAX = 20
+const WRITE_ATTEMPTS_MAX = 20
 
 /** A version counts as newly written for this long. Older versions may come from a restore. */
 const FRESH_MS = 10_000
 
-interface DatabaseBackendOptions extends Pick<SharingOptions, 'nodeId' | 'nodes'> {
+interface DatabaseBackendOptions extends Pick<ReplicationOptions, 'nodeId' | 'nodes'> {
   readonly table: RecordTable
   readonly replica: Replica
-  readonly sharing: Pick<RecordSharing, 'push'>
+  readonly replicator: Pick<RecordReplicator, 'push'>
   readonly timers: Pick<Timers, 'dateMs' | 'wait'>
   readonly logger: Logger
 }
@@ -62,7 +62,7 @@ export class DatabaseBackend implements RecordBackend {
   /** Whether the node has read the whole table at least once. */
   hasRead = false
   /** Whether some node has uploaded all its records, so the table is complete. */
-  isFilled = false
+  isPopulated = false
   /** Whether the last sync round succeeded. */
   isUp = false
   private readonly options: DatabaseBackendOptions
@@ -73,7 +73,7 @@ export class DatabaseBackend implements RecordBackend {
    */
   private readonly unconfirmed = new Map<string, RecordId & { readonly hasRow?: boolean }>()
   private state: 'reading' | 'uploading' | 'closed' = 'reading'
-  private readonly steps = new SerialQueue()
+  private readonly queue = new SerialQueue()
   /**
    * The error from the last failed operation, until a sync round succeeds. Meanwhile writes fail
    * fast instead of queuing up and timing out one by one.
@@ -81,7 +81,7 @@ export class DatabaseBackend implements RecordBackend {
   private failure: Error | undefined
   private loggedReason: string | undefined
   private purgedMs = 0
-  private hasSeenStranger = false
+  private hasSeenUnknownWriter = false
   private readonly health = new DatabaseHealth()
 
   constructor(options: DatabaseBackendOptions) {
@@ -94,17 +94,19 @@ export class DatabaseBackend implements RecordBackend {
    */
   get fault(): Fault | undefined {
     const { failure, hasRead, health, options } = this
-    return hasRead || failure === undefined ? health.fault : faultOf(failure, options.table.place)
+    return hasRead || failure === undefined
+      ? health.fault
+      : toDatabaseFault(failure, options.table.location)
   }
 
   /** Records that the node has new versions of these records, from any source. */
-  changed(records: readonly RecordId[]): void {
-    for (const record of records) this.unconfirmed.set(idOf(record), record)
+  markUnconfirmed(records: readonly RecordId[]): void {
+    for (const record of records) this.unconfirmed.set(formatRecordId(record), record)
   }
 
   /** Makes one attempt to read the table, then polls it in the background. Never rejects. */
   async start(): Promise<void> {
-    await this.round()
+    await this.sync()
     void this.run()
   }
 
@@ -115,39 +117,42 @@ export class DatabaseBackend implements RecordBackend {
    */
   async beginUploading(): Promise<void> {
     if (this.state === 'reading') this.state = 'uploading'
-    if (this.isUp) await this.round()
+    if (this.isUp) await this.sync()
   }
 
   async close(): Promise<void> {
-    if (this.isUp) await this.round()
+    if (this.isUp) await this.sync()
     this.state = 'closed'
   }
 
-  async write(draft: () => readonly SharedRecord[]): Promise<WrittenRecords> {
+  async write(draft: () => readonly SharedRecord[]): Promise<WriteResultWithRecords> {
     const records = await this.request(async () => {
       const written: SharedRecord[] = []
-      for (let drafts = 0; drafts < DRAFTS_MAX; drafts++) {
+      for (let attempt = 0; attempt < WRITE_ATTEMPTS_MAX; attempt++) {
         await this.readChanges()
         const drafted = draft()
-        const taken = await this.options.table.put(drafted, this.cursor)
-        void this.options.replica.merge(taken, false)
-        written.push(...taken)
-        if (taken.length === drafted.length) return written
+        const committed = await this.options.table.put(drafted, this.cursor)
+        void this.options.replica.merge(committed, false)
+        written.push(...committed)
+        if (committed.length === drafted.length) return written
       }
       throw new RecordError('not-confirmed', 'other nodes keep changing this; try again')
     })
-    const { missing } = await this.options.sharing.push(records)
-    return { records, ...writtenOf(true, missing) }
+    const { missing } = await this.options.replicator.push(records)
+    return { records, ...toWriteResult(true, missing) }
   }
 
   async refresh(): Promise<number> {
     return this.request(async () => this.readChanges())
   }
 
-  async swap(record: SharedRecord, seen: SharedRecord | undefined): Promise<Written | undefined> {
+  async compareAndSwap(
+    record: SharedRecord,
+    expected: SharedRecord | undefined,
+  ): Promise<WriteResult | undefined> {
     const { set } = this.options.replica
     const { records, ...written } = await this.write(() =>
-      isNewerThan(set.latest(record.kind, record.key), seen) ? [] : [record],
+      isNewerThan(set.latest(record.kind, record.key), expected) ? [] : [record],
     )
     return records.length === 0 ? undefined : written
   }
@@ -158,17 +163,19 @@ export class DatabaseBackend implements RecordBackend {
     let nowMs = 0
     let probedMs = 0
     for (;;) {
-      const [pauseMs, beganMs] = [this.isUp ? POLL_MS : RETRY_MS, performance.now()]
-      await options.timers.wait(pauseMs)
+      const [delayMs, startMs] = [this.isUp ? POLL_INTERVAL_MS : RETRY_MS, performance.now()]
+      await options.timers.wait(delayMs)
       if (this.state === 'closed') return
       const hasWriteFailed = this.failure !== undefined
-      await this.round()
-      const isDue = hasWriteFailed || nowMs - probedMs >= (health.isInDoubt ? RETRY_MS : PROBE_MS)
+      await this.sync()
+      const isDue =
+        hasWriteFailed ||
+        nowMs - probedMs >= (health.hasRecentFailure ? RETRY_MS : PROBE_INTERVAL_MS)
       const error = this.failure ?? (isDue ? await this.probe() : undefined)
-      nowMs += Math.max(pauseMs, performance.now() - beganMs)
+      nowMs += Math.max(delayMs, performance.now() - startMs)
       if (isDue) probedMs = nowMs
-      if (error !== undefined) health.failed(error, options.table.place, nowMs)
-      else if (isDue) health.succeeded(nowMs)
+      if (error !== undefined) health.recordFailure(error, options.table.location, nowMs)
+      else if (isDue) health.recordSuccess(nowMs)
     }
   }
 
@@ -179,33 +186,33 @@ export class DatabaseBackend implements RecordBackend {
   private async probe(): Promise<Error | undefined> {
     const { logger, table } = this.options
     const error = await table.probe().then(() => undefined, toError)
-    if (error !== undefined && !this.health.isInDoubt && this.state !== 'closed') {
-      logger.error('database takes no writes', this.describe(error))
+    if (error !== undefined && !this.health.hasRecentFailure && this.state !== 'closed') {
+      logger.error('database takes no writes', this.toLogFields(error))
     }
     return error
   }
 
-  private describe(error: unknown): Record<string, string> {
-    const database = this.options.table.place
-    return { database, reason: describeError(error), remedy: remedyFor(error) }
+  private toLogFields(error: unknown): Record<string, string> {
+    const database = this.options.table.location
+    return { database, reason: describeError(error), remedy: findRemedy(error) }
   }
 
   /**
    * Runs one sync round between the local replica and the table. Failures are logged, not thrown.
    */
-  private async round(): Promise<void> {
+  private async sync(): Promise<void> {
     const { logger, table } = this.options
     try {
       // Queue each batch separately, so that writes can interleave with a long upload.
-      while (await this.step(async () => this.readAndUpload()));
+      while (await this.runSerially(async () => this.readAndUpload()));
       this.failure = undefined
-      if (!this.isUp) logger.info('database in use', { database: table.place })
+      if (!this.isUp) logger.info('database in use', { database: table.location })
       this.isUp = true
       this.loggedReason = undefined
     } catch (error) {
       const reason = describeError(error)
       if (reason !== this.loggedReason) {
-        logger.error('database not available; retrying', this.describe(error))
+        logger.error('database not available; retrying', this.toLogFields(error))
       }
       this.isUp = false
       this.loggedReason = reason
@@ -217,49 +224,52 @@ export class DatabaseBackend implements RecordBackend {
     const { table, replica } = this.options
     await this.readChanges()
     if (this.state !== 'uploading') return false
-    const lacking: SharedRecord[] = []
+    const missing: SharedRecord[] = []
     for (const [id, { kind, key }] of this.unconfirmed) {
       const record = replica.set.latest(kind, key)
       if (record === undefined) this.unconfirmed.delete(id)
-      else if (lacking.push(record) === ROWS_MAX) break
+      else if (missing.push(record) === ROWS_MAX) break
     }
-    if (lacking.length > 0) return (await table.put(lacking, this.cursor)).length > 0
+    if (missing.length > 0) return (await table.put(missing, this.cursor)).length > 0
     const { sinceMs } = replica.history.value
-    if (sinceMs < this.cursor.sinceMs) await table.filledSince(sinceMs, this.cursor)
-    const { certainMs } = replica.history
-    if (certainMs > this.purgedMs) await table.purge(certainMs)
-    this.purgedMs = certainMs
+    if (sinceMs < this.cursor.sinceMs) await table.markPopulatedSince(sinceMs, this.cursor)
+    const { gcWatermarkMs } = replica.history
+    if (gcWatermarkMs > this.purgedMs) await table.purge(gcWatermarkMs)
+    this.purgedMs = gcWatermarkMs
     return false
   }
 
   /** Merges all rows that changed after the cursor. Resolves with the database's current time. */
   private async readChanges(): Promise<number> {
     const { table, replica } = this.options
-    for (let isWhole = false; ;) {
-      const { records, cursor, isReset, nowMs } = await table.changes(this.cursor, replica.parse)
+    for (let isFullRead = false; ;) {
+      const { records, cursor, isReset, nowMs } = await table.readChanges(
+        this.cursor,
+        replica.parse,
+      )
       // The table may have lost commits, so every record has to be confirmed again.
-      if (isReset) this.changed([...replica.set.all()])
-      this.noteStranger(records, nowMs)
+      if (isReset) this.markUnconfirmed([...replica.set.all()])
+      this.warnOnUnknownWriter(records, nowMs)
       void replica.merge(records, false)
       for (const record of records) {
         const { kind, key } = record
         if (!isNewerThan(replica.set.latest(kind, key), record))
-          this.unconfirmed.delete(idOf(record))
-        else this.unconfirmed.set(idOf(record), { kind, key, hasRow: true })
+          this.unconfirmed.delete(formatRecordId(record))
+        else this.unconfirmed.set(formatRecordId(record), { kind, key, hasRow: true })
       }
       this.cursor = cursor
-      isWhole ||= isReset
+      isFullRead ||= isReset
       if (isReset || records.length === ROWS_MAX) continue
       this.hasRead = true
-      this.isFilled = Number.isFinite(cursor.sinceMs)
-      replica.clock.heard('the database', nowMs)
+      this.isPopulated = Number.isFinite(cursor.sinceMs)
+      replica.clock.recordSample('the database', nowMs)
       // Rows purged while this node was absent do not appear as changes, so re-read the whole
       // table.
-      if (!isWhole && isWitness(cursor, replica.history.current)) {
+      if (!isFullRead && isWitness(cursor, replica.history.current)) {
         this.cursor = NO_CURSOR
         continue
       }
-      if (this.isFilled) this.applyHistory()
+      if (this.isPopulated) this.applyHistory()
       return nowMs
     }
   }
@@ -270,16 +280,16 @@ export class DatabaseBackend implements RecordBackend {
    */
   private applyHistory(): void {
     const { replica } = this.options
-    const { nowMs, current: own } = replica.history
-    const theirs = { sinceMs: this.cursor.sinceMs }
-    const candidates = isWitness(theirs, own) ? [...this.unconfirmed.values()] : []
+    const { nowMs, current: local } = replica.history
+    const remote = { sinceMs: this.cursor.sinceMs }
+    const candidates = isWitness(remote, local) ? [...this.unconfirmed.values()] : []
     const dropped = candidates
       .flatMap(({ kind, key, hasRow }) =>
         hasRow === true ? [] : (replica.set.latest(kind, key) ?? []),
       )
-      .filter((record) => mayBeDeleted(record, { absent: own, witness: theirs }, nowMs))
+      .filter((record) => mayBeDeleted(record, { absent: local, witness: remote }, nowMs))
     replica.drop(dropped)
-    replica.history.agree(theirs)
+    replica.history.recordSync(remote)
   }
 
   /**
@@ -287,19 +297,20 @@ export class DatabaseBackend implements RecordBackend {
    * secret, or with none, are indistinguishable from the sides of a partition, which the database
    * must serve. Their writes therefore cannot be rejected.
    */
-  private noteStranger(records: readonly SharedRecord[], nowMs: number): void {
-    if (this.hasSeenStranger || this.state !== 'uploading' || records.length === 0) return
-    const { nodeId: ownId, nodes, logger, table } = this.options
-    const known = new Set([ownId, ...Array.from(nodes(), ({ id }) => id)])
-    const found = records.find(
-      ({ nodeId, counter }) => !known.has(nodeId) && Math.abs(nowMs - counter) < FRESH_MS,
+  private warnOnUnknownWriter(records: readonly SharedRecord[], nowMs: number): void {
+    if (this.hasSeenUnknownWriter || this.state !== 'uploading' || records.length === 0) return
+    const { nodeId: localId, nodes, logger, table } = this.options
+    const knownIds = new Set([localId, ...Array.from(nodes(), ({ id }) => id)])
+    const foreignRecord = records.find(
+      ({ nodeId, counter }) => !knownIds.has(nodeId) && Math.abs(nowMs - counter) < FRESH_MS,
     )
-    if (found === undefined) return
-    this.hasSeenStranger = true
+    if (foreignRecord === undefined) return
+    this.hasSeenUnknownWriter = true
     logger.warn('an unknown node writes to the tables', {
-      database: table.place,
-      node: found.nodeId,
-      remedy: 'if the node belongs to another cluster, give each cluster its own secret and database',
+      database: table.location,
+      node: foreignRecord.nodeId,
+      remedy:
+        'if the node belongs to another cluster, give each cluster its own secret and database',
     })
   }
 
@@ -307,7 +318,7 @@ export class DatabaseBackend implements RecordBackend {
   private async request<Result>(run: () => Promise<Result>): Promise<Result> {
     try {
       if (this.failure !== undefined) throw this.failure
-      return await this.step(async () => {
+      return await this.runSerially(async () => {
         if (this.failure !== undefined) throw this.failure
         return run()
       })
@@ -322,8 +333,8 @@ export class DatabaseBackend implements RecordBackend {
    * Runs operations one at a time. The cursor must not advance between drafting a write and its
    * `put`, or the write could overwrite a change that the draft did not see.
    */
-  private async step<Result>(run: () => Promise<Result>): Promise<Result> {
-    return this.steps.run(async () =>
+  private async runSerially<Result>(run: () => Promise<Result>): Promise<Result> {
+    return this.queue.run(async () =>
       run().catch((error: unknown) => {
         if (!(error instanceof RecordError)) this.failure = toError(error)
         throw error

@@ -1,26 +1,33 @@
 import { describeError } from '../../std/errors.ts'
-import { isObject, shaped } from '../../std/shape.ts'
+import { isObject, shapeValidator } from '../../std/shape.ts'
 import { type Call, defineCall, handler } from '../rpc/call.ts'
 import type { MissingNode } from '../rpc/gather.ts'
-import { type MajorityOptions, Majority } from './majority.ts'
-import { absentOf } from './members.ts'
+import { type ConsensusOptions, Consensus } from './consensus.ts'
+import { findAbsentMembers } from './members.ts'
 import {
   type Exclusion,
-  type WrittenRecords,
+  type WriteResultWithRecords,
   type RecordBackend,
-  type Written,
-  writtenOf,
+  type WriteResult,
+  toWriteResult,
 } from './record-backend.ts'
 import { RecordError } from './record-set.ts'
-import type { RecordSharing } from './record-sharing.ts'
-import { type RecordId, type SharedRecord, idOf, isNewerThan, recordText } from './record.ts'
+import type { RecordReplicator } from './record-replicator.ts'
+import {
+  type RecordId,
+  type SharedRecord,
+  formatRecordId,
+  isNewerThan,
+  serializeCanonical,
+} from './record.ts'
 import type { Replica } from './replica.ts'
-import type { Stamp } from './voter.ts'
+import type { Ballot } from './voter.ts'
 
-const NOT_SAVED =
+const NOT_SAVED_MESSAGE =
   'the change is in force, but no disk has taken it: see the log of the node, which keeps trying'
 
-const FORGOTTEN = 'it is not in reach; if it is gone for good, run "piko admin forget-members"'
+const EXPIRED_VOTER_MESSAGE =
+  'it is not in reach; if it is gone for good, run "piko admin forget-members"'
 
 /**
  * Longer than the default RPC timeout, because the coordinator waits for its disk and for its
@@ -28,28 +35,28 @@ const FORGOTTEN = 'it is not in reach; if it is gone for good, run "piko admin f
  */
 const SWAP_TIMEOUT_MS = 10_000
 /** A proposal takes no more writes once it reaches this size, so that it fits in one RPC. */
-const DECISION_CHARACTERS = 512 * 1024
+const PROPOSAL_CHARACTERS_MAX = 512 * 1024
 
 /** Nodes before 0.4.0 neither send nor read `exclusion`, and always behave as `best-effort`. */
-interface Conditional {
+interface ConditionalRequest {
   readonly exclusion?: string | undefined
 }
 
 /** The coordinator's response when it has no quorum. `minority` holds the reason. */
-interface Refused {
+interface NoQuorumResponse {
   readonly minority: string
 }
 
 /**
  * Asks the coordinator for its version of a record, its current time and its last committed ballot.
  */
-const READ = defineCall<
-  RecordId & Conditional,
-  | { readonly record?: unknown; readonly nowMs: number; readonly stamp?: Stamp | undefined }
-  | Refused
+const READ_CALL = defineCall<
+  RecordId & ConditionalRequest,
+  | { readonly record?: unknown; readonly nowMs: number; readonly stamp?: Ballot | undefined }
+  | NoQuorumResponse
 >({
   name: 'records.read',
-  parse: shaped({ kind: 'text', key: 'text', exclusion: 'text?' }),
+  parse: shapeValidator({ kind: 'text', key: 'text', exclusion: 'text?' }),
   needsSecret: true,
   merge: 'primary',
 })
@@ -58,31 +65,31 @@ const READ = defineCall<
  * Asks the coordinator to compare-and-swap a record. Returns null if its version is newer than
  * `seen`.
  */
-const SWAP = defineCall<
-  { readonly record: object; readonly seen?: object | undefined } & Conditional,
-  Written | Refused | null
+const SWAP_CALL = defineCall<
+  { readonly record: object; readonly seen?: object | undefined } & ConditionalRequest,
+  WriteResult | NoQuorumResponse | null
 >({
   name: 'records.swap',
-  parse: shaped({ record: 'object', seen: 'object?', exclusion: 'text?' }),
+  parse: shapeValidator({ record: 'object', seen: 'object?', exclusion: 'text?' }),
   needsSecret: true,
   merge: 'primary',
 })
 
-interface EmbeddedBackendOptions extends MajorityOptions {
+interface EmbeddedBackendOptions extends ConsensusOptions {
   /**
    * Returns the ID of the node that coordinates conditional writes, which may be the local node.
    */
   readonly coordinator: () => string
   readonly hasDisk: boolean
-  readonly replica: Pick<Replica, 'set' | 'parse' | 'merge' | 'isSettled'>
-  readonly sharing: Pick<RecordSharing, 'push' | 'pull'>
+  readonly replica: Pick<Replica, 'set' | 'parse' | 'merge' | 'hasFinishedStartup'>
+  readonly replicator: Pick<RecordReplicator, 'push' | 'pull'>
 }
 
 /** A conditional write queued for the next proposal. Without `record` it is a quorum read. */
-interface Waiting {
+interface PendingWrite {
   readonly record?: SharedRecord
   readonly seen?: SharedRecord | undefined
-  readonly resolve: (outcome: Written | Refused | null | Promise<Written>) => void
+  readonly resolve: (outcome: WriteResult | NoQuorumResponse | null | Promise<WriteResult>) => void
   readonly reject: (error: unknown) => void
 }
 
@@ -100,91 +107,97 @@ interface Waiting {
  * same lease. When the partition heals, the newer version wins.
  */
 export class EmbeddedBackend implements RecordBackend {
-  readonly majority: Majority
+  readonly consensus: Consensus
   readonly handlers
   private readonly options: EmbeddedBackendOptions
-  private readonly waiting: Waiting[] = []
-  private isDeciding = false
+  private readonly pendingWrites: PendingWrite[] = []
+  private isCommitting = false
   /** The ballot of the last proposal that this node committed for a conditional write. */
-  private decided: Stamp | undefined
+  private committedBallot: Ballot | undefined
 
   constructor(options: EmbeddedBackendOptions) {
     const { replica, nodeId, coordinator, nowMs } = options
     this.options = options
-    this.majority = new Majority(options)
+    this.consensus = new Consensus(options)
     this.handlers = [
-      ...this.majority.handlers,
-      handler(READ, async ({ kind, key, exclusion }) => {
+      ...this.consensus.handlers,
+      handler(READ_CALL, async ({ kind, key, exclusion }) => {
         const isExact = exclusion === 'exact'
-        const outcome = isExact ? await this.decide({}) : null
-        if (isRefused(outcome)) return outcome
-        const stamp = isExact ? this.decided : undefined
+        const outcome = isExact ? await this.enqueueCommit({}) : null
+        if (isNoQuorum(outcome)) return outcome
+        const stamp = isExact ? this.committedBallot : undefined
         return { record: replica.set.latest(kind, key), nowMs: nowMs(), stamp }
       }),
-      handler(SWAP, async (sent) => {
-        const [record, seen] = [replica.parse(sent.record), replica.parse(sent.seen)]
+      handler(SWAP_CALL, async (body) => {
+        const [record, seen] = [replica.parse(body.record), replica.parse(body.seen)]
         if (record === undefined) throw new Error('the record is malformed')
         if (coordinator() !== nodeId) throw new Error('another node coordinates')
-        if (sent.exclusion === 'exact') return this.decide({ record, seen })
+        if (body.exclusion === 'exact') return this.enqueueCommit({ record, seen })
         // Do not await between the comparison and the write, or another swap could interleave.
-        return this.hasChanged(record, seen) ? null : this.spread([record])
+        return this.hasChanged(record, seen) ? null : this.applyAndReplicate([record])
       }),
     ]
   }
 
-  async write(draft: () => readonly SharedRecord[]): Promise<WrittenRecords> {
+  async write(draft: () => readonly SharedRecord[]): Promise<WriteResultWithRecords> {
     const records = draft()
-    return { records, ...(await this.spread(records)) }
+    return { records, ...(await this.applyAndReplicate(records)) }
   }
 
   async refresh({ kind, key }: RecordId, exclusion: Exclusion): Promise<number> {
     const { replica, coordinator } = this.options
     const id = coordinator()
     const timeoutMs = exclusion === 'exact' ? SWAP_TIMEOUT_MS : undefined
-    const read = await this.ask(id, READ, { kind, key, exclusion }, timeoutMs)
-    if (read.stamp !== undefined) {
-      await this.majority.voter.catchUp(id, read.stamp).catch(notConfirmedBy(id))
+    const response = await this.callCoordinator(id, READ_CALL, { kind, key, exclusion }, timeoutMs)
+    if (response.stamp !== undefined) {
+      await this.consensus.voter.catchUp(id, response.stamp).catch(rethrowAsUnconfirmed(id))
     }
-    const record = replica.parse(read.record)
+    const record = replica.parse(response.record)
     if (record !== undefined) void replica.merge([record])
-    return read.nowMs
+    return response.nowMs
   }
 
-  async swap(
+  async compareAndSwap(
     record: SharedRecord,
-    seen: SharedRecord | undefined,
+    expected: SharedRecord | undefined,
     exclusion: Exclusion,
-  ): Promise<Written | undefined> {
+  ): Promise<WriteResult | undefined> {
     const { replica, nodeId, coordinator } = this.options
-    const sent = { record, seen, exclusion }
-    const written = await this.ask(coordinator(), SWAP, sent, SWAP_TIMEOUT_MS)
+    const body = { record, seen: expected, exclusion }
+    const written = await this.callCoordinator(coordinator(), SWAP_CALL, body, SWAP_TIMEOUT_MS)
     if (written === null) return undefined
     const durable = await replica.merge([record], false)
     const missing = (written.missing_nodes ?? []).filter(({ id }) => id !== nodeId)
-    return writtenOf(durable, missing)
+    return toWriteResult(durable, missing)
   }
 
   /** Applies records locally, then persists them and pushes them to peers. */
-  private async spread(records: readonly SharedRecord[]): Promise<Written> {
-    const { replica, sharing, hasDisk } = this.options
+  private async applyAndReplicate(records: readonly SharedRecord[]): Promise<WriteResult> {
+    const { replica, replicator, hasDisk } = this.options
     const [durable, { isSaved, missing }] = await Promise.all([
       replica.merge(records, false),
-      sharing.push(records),
+      replicator.push(records),
     ])
-    if (hasDisk && !durable && !isSaved) throw new RecordError('not-saved', NOT_SAVED)
-    return writtenOf(durable, records.length === 0 ? missing : [...missing, ...this.forgotten()])
+    if (hasDisk && !durable && !isSaved) throw new RecordError('not-saved', NOT_SAVED_MESSAGE)
+    return toWriteResult(
+      durable,
+      records.length === 0 ? missing : [...missing, ...this.getExpiredVoters()],
+    )
   }
 
   /**
    * Returns the voters that gossip has expired. They may still be serving on the other side of a
    * partition.
    */
-  private forgotten(): MissingNode[] {
-    const { members, polled, voter } = this.majority
-    const known = new Set([...voter.saved.ids, ...Array.from(this.options.nodes(), ({ id }) => id)])
-    return absentOf(members, polled?.votes ?? [])
-      .filter((id) => !known.has(id))
-      .map((id) => ({ id, error: FORGOTTEN }))
+  private getExpiredVoters(): MissingNode[] {
+    const { members, lastPoll, voter } = this.consensus
+    const knownIds = new Set([
+      ...voter.persistedState.ids,
+      ...Array.from(this.options.nodes(), ({ id }) => id),
+    ])
+    return findAbsentMembers(members, lastPoll?.votes ?? [])
+      .filter((id) => !knownIds.has(id))
+      .map((id) => ({ id, error: EXPIRED_VOTER_MESSAGE }))
   }
 
   private hasChanged({ kind, key }: RecordId, seen: SharedRecord | undefined): boolean {
@@ -195,21 +208,23 @@ export class EmbeddedBackend implements RecordBackend {
    * Queues a conditional write for consensus. Concurrent writes are batched into one proposal.
    * Resolves with null if nothing was written.
    */
-  private async decide(swap: Pick<Waiting, 'record' | 'seen'>): Promise<Written | Refused | null> {
+  private async enqueueCommit(
+    swap: Pick<PendingWrite, 'record' | 'seen'>,
+  ): Promise<WriteResult | NoQuorumResponse | null> {
     return new Promise((resolve, reject) => {
-      this.waiting.push({ ...swap, resolve, reject })
-      if (!this.isDeciding) void this.decideAll()
+      this.pendingWrites.push({ ...swap, resolve, reject })
+      if (!this.isCommitting) void this.commitPending()
     })
   }
 
-  private async decideAll(): Promise<void> {
-    this.isDeciding = true
-    while (this.waiting.length > 0) {
+  private async commitPending(): Promise<void> {
+    this.isCommitting = true
+    while (this.pendingWrites.length > 0) {
       const batch = this.nextBatch()
       try {
-        const records = await this.majority.decide(() => this.unchangedOf(batch))
-        this.decided = this.majority.stamp
-        const written = records.length > 0 ? this.spread(records) : undefined
+        const records = await this.consensus.commit(() => this.selectUnchanged(batch))
+        this.committedBallot = this.consensus.stamp
+        const written = records.length > 0 ? this.applyAndReplicate(records) : undefined
         for (const { record, resolve } of batch) {
           resolve(record && written && records.includes(record) ? written : null)
         }
@@ -221,49 +236,49 @@ export class EmbeddedBackend implements RecordBackend {
         }
       }
     }
-    this.isDeciding = false
+    this.isCommitting = false
   }
 
-  private nextBatch(): Waiting[] {
+  private nextBatch(): PendingWrite[] {
     let length = 0
-    const end = this.waiting.findIndex(({ record }) => {
-      length += record === undefined ? 0 : recordText(record).length
-      return length >= DECISION_CHARACTERS
+    const end = this.pendingWrites.findIndex(({ record }) => {
+      length += record === undefined ? 0 : serializeCanonical(record).length
+      return length >= PROPOSAL_CHARACTERS_MAX
     })
-    return this.waiting.splice(0, end === -1 ? this.waiting.length : end + 1)
+    return this.pendingWrites.splice(0, end === -1 ? this.pendingWrites.length : end + 1)
   }
 
   /**
    * Returns the records whose precondition holds. If several have the same ID, the first one wins.
    */
-  private unchangedOf(batch: readonly Waiting[]): SharedRecord[] {
+  private selectUnchanged(batch: readonly PendingWrite[]): SharedRecord[] {
     const records = new Map<string, SharedRecord>()
     for (const { record, seen } of batch) {
-      if (record === undefined || records.has(idOf(record))) continue
-      if (!this.hasChanged(record, seen)) records.set(idOf(record), record)
+      if (record === undefined || records.has(formatRecordId(record))) continue
+      if (!this.hasChanged(record, seen)) records.set(formatRecordId(record), record)
     }
     return [...records.values()]
   }
 
-  private async ask<Body, Result>(
+  private async callCoordinator<Body, Result>(
     id: string,
-    call: Call<Body, Result | Refused>,
+    call: Call<Body, Result | NoQuorumResponse>,
     body: Body,
     timeoutMs: number | undefined,
   ): Promise<Result> {
     const result = await this.options.calls
       .call(id, call, body, timeoutMs)
-      .catch(notConfirmedBy(id))
-    if (isRefused(result)) throw new RecordError('minority', result.minority)
+      .catch(rethrowAsUnconfirmed(id))
+    if (isNoQuorum(result)) throw new RecordError('minority', result.minority)
     return result
   }
 }
 
-function isRefused(result: unknown): result is Refused {
+function isNoQuorum(result: unknown): result is NoQuorumResponse {
   return isObject(result) && 'minority' in result
 }
 
-function notConfirmedBy(id: string): (cause: unknown) => never {
+function rethrowAsUnconfirmed(id: string): (cause: unknown) => never {
   return (cause) => {
     const text = `the coordinating node ${id} has not confirmed this: ${describeError(cause)}`
     throw new RecordError('not-confirmed', text, { cause })

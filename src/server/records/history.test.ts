@@ -65,17 +65,20 @@ const put =
   }
 const remove = (key: string) => async (node) => void (await node.delete(TENANT, key))
 
-test.each(['ba', 'ab'])('History: starting alone does not count as a sync, so a deleted record stays deleted ' +
-  '(start order %s)', async (order) => {
-  const { run, saved } = await machines()
-  await run('abc', put('acme', 'gone'))
-  await run('ac', remove('gone'))
-  await run('ac', live(20))
-  await run('b')
-  await run('ac', live(20))
-  expect(await saved('a')).not.toContain('gone')
-  expect(await run(order)).toEqual(['acme', 'acme'])
-})
+test.each(['ba', 'ab'])(
+  'History: starting alone does not count as a sync, so a deleted record stays deleted ' +
+    '(start order %s)',
+  async (order) => {
+    const { run, saved } = await machines()
+    await run('abc', put('acme', 'gone'))
+    await run('ac', remove('gone'))
+    await run('ac', live(20))
+    await run('b')
+    await run('ac', live(20))
+    expect(await saved('a')).not.toContain('gone')
+    expect(await run(order)).toEqual(['acme', 'acme'])
+  },
+)
 
 test('History: a brief sync between two stale nodes does not end their absence', async () => {
   const { run } = await machines()
@@ -193,7 +196,7 @@ test('History: handlers and workers get expired records back when a fast clock i
   const [clock, changes] = [{ aheadMs: 0 }, []]
   const a = await new FakeCluster().start('a', { clock, changes })
   const worker = new FakeCluster().add('a', { clock })
-  a.follow((records) => worker.receive(records))
+  a.subscribe((records) => worker.receive(records))
   await a.put(BLOCK, 'shop', {}, Date.now() + DAY_MS)
   clock.aheadMs = YEARS_MS
   await a.put(TENANT, 'acme', {})

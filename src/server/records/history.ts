@@ -1,12 +1,12 @@
 import { DAY_MS } from '../../std/duration.ts'
-import { shaped } from '../../std/shape.ts'
-import { DELETIONS_KEPT_MS } from './record-set.ts'
+import { shapeValidator } from '../../std/shape.ts'
+import { TOMBSTONE_TTL_MS } from './record-set.ts'
 import type { SharedRecord } from './record.ts'
 import {
   type ReplacedVersions,
-  allUntil,
-  covers,
-  joined,
+  coverAllUpTo,
+  coversVersion,
+  mergeReplacedVersions,
   parseReplaced,
 } from './replaced-versions.ts'
 
@@ -58,7 +58,7 @@ export interface History {
   /** An absence that has not yet been reconciled with a witness. */
   readonly absence?: Absence | undefined
   /** The local GC watermark. Peers ignore it. */
-  readonly horizon?: Horizon | undefined
+  readonly horizon?: GcWatermark | undefined
 }
 
 /**
@@ -67,7 +67,7 @@ export interface History {
  * years ahead therefore erases nothing if it is corrected within two days of uptime, however long
  * the node is stopped in between.
  */
-export interface Horizon {
+export interface GcWatermark {
   readonly certainMs: number
   /**
    * The next `certainMs`: the earliest time that the clock has shown during the uptime counted in
@@ -77,14 +77,18 @@ export interface Horizon {
   readonly ranMs: number
 }
 
-const CERTAIN_AFTER_MS = 2 * DAY_MS
+const WATERMARK_DELAY_MS = 2 * DAY_MS
 
 /** Advances the watermark by `elapsedMs` of uptime, at the end of which the clock shows `nowMs`. */
-export function advanced(horizon: Horizon | undefined, elapsedMs: number, nowMs: number): Horizon {
-  const lowestMs = Math.min(horizon?.lowestMs ?? nowMs, nowMs)
-  const ranMs = Math.round((horizon?.ranMs ?? 0) + elapsedMs)
-  if (ranMs >= CERTAIN_AFTER_MS) return { certainMs: lowestMs, lowestMs: nowMs, ranMs: 0 }
-  return { certainMs: Math.min(horizon?.certainMs ?? 0, nowMs), lowestMs, ranMs }
+export function advanceWatermark(
+  watermark: GcWatermark | undefined,
+  elapsedMs: number,
+  nowMs: number,
+): GcWatermark {
+  const lowestMs = Math.min(watermark?.lowestMs ?? nowMs, nowMs)
+  const ranMs = Math.round((watermark?.ranMs ?? 0) + elapsedMs)
+  if (ranMs >= WATERMARK_DELAY_MS) return { certainMs: lowestMs, lowestMs: nowMs, ranMs: 0 }
+  return { certainMs: Math.min(watermark?.certainMs ?? 0, nowMs), lowestMs, ranMs }
 }
 
 /**
@@ -92,28 +96,28 @@ export function advanced(horizon: Horizon | undefined, elapsedMs: number, nowMs:
  * within this window are considered to have stopped together. `agreedAtMs` can be up to an hour
  * stale after a crash, because an idle node persists it only once an hour.
  */
-const TOGETHER_MS = 2 * 3_600_000
+const SYNC_TOLERANCE_MS = 2 * 3_600_000
 
 /** Whether the replica has synced with another recently, and the clock has not jumped since. */
-export function isInTouch({ agreedAtMs }: History, nowMs: number): boolean {
-  return agreedAtMs !== undefined && Math.abs(nowMs - agreedAtMs) <= TOGETHER_MS
+export function isInSync({ agreedAtMs }: History, nowMs: number): boolean {
+  return agreedAtMs !== undefined && Math.abs(nowMs - agreedAtMs) <= SYNC_TOLERANCE_MS
 }
 
 /**
  * Whether to retain expired tombstones, because a node may return that has missed them and for
  * which this replica would not be a witness.
  */
-export function keepsDeletions(history: History, nowMs: number): boolean {
-  return history.isLone !== true && (history.absence !== undefined || !isInTouch(history, nowMs))
+export function shouldRetainTombstones(history: History, nowMs: number): boolean {
+  return history.isLone !== true && (history.absence !== undefined || !isInSync(history, nowMs))
 }
 
 /**
  * Returns the history as of `nowMs`, adding an absence if the last sync is older than the tombstone
  * TTL.
  */
-export function asOf(history: History, nowMs: number): History {
+export function getHistoryAsOf(history: History, nowMs: number): History {
   const { agreedAtMs = nowMs, absence } = history
-  if (nowMs - agreedAtMs <= DELETIONS_KEPT_MS) return history
+  if (nowMs - agreedAtMs <= TOMBSTONE_TTL_MS) return history
   return { ...history, absence: { fromMs: absence?.fromMs ?? agreedAtMs, toMs: nowMs } }
 }
 
@@ -125,9 +129,11 @@ export function asOf(history: History, nowMs: number): History {
 export function isWitness(witness: History, { absence: missed }: History): boolean {
   if (witness.isLone === true) return false
   if (missed === undefined || witness.sinceMs > missed.fromMs) return false
-  const { absence: own } = witness
-  if (own === undefined || own.toMs <= missed.fromMs) return true
-  return own.fromMs > missed.fromMs + TOGETHER_MS && own.fromMs < missed.toMs
+  const { absence: witnessAbsence } = witness
+  if (witnessAbsence === undefined || witnessAbsence.toMs <= missed.fromMs) return true
+  return (
+    witnessAbsence.fromMs > missed.fromMs + SYNC_TOLERANCE_MS && witnessAbsence.fromMs < missed.toMs
+  )
 }
 
 /**
@@ -141,12 +147,12 @@ export function mayBeDeleted(
   nowMs: number,
 ): boolean {
   if (absent.absence === undefined || record.keptUntilMs !== undefined) return false
-  const isOld = record.counter < Math.min(absent.absence.toMs, nowMs - DELETIONS_KEPT_MS)
-  return isOld && covers(replacedOf(witness, nowMs), record)
+  const isOld = record.counter < Math.min(absent.absence.toMs, nowMs - TOMBSTONE_TTL_MS)
+  return isOld && coversVersion(getReplacedVersions(witness, nowMs), record)
 }
 
-function replacedOf({ replaced }: History, nowMs: number): ReplacedVersions {
-  return replaced ?? allUntil(nowMs)
+function getReplacedVersions({ replaced }: History, nowMs: number): ReplacedVersions {
+  return replaced ?? coverAllUpTo(nowMs)
 }
 
 /**
@@ -159,26 +165,31 @@ function replacedOf({ replaced }: History, nowMs: number): ReplacedVersions {
  * (`hasStayedConnected`). Otherwise two old machines that are switched on for a few minutes each
  * month would never be considered absent.
  */
-export function mergedHistory(
-  own: History,
-  other: History,
-  { nowMs, hasStayed }: { readonly nowMs: number; readonly hasStayed: boolean },
+export function mergeHistories(
+  local: History,
+  remote: History,
+  { nowMs, hasStayedConnected }: { readonly nowMs: number; readonly hasStayedConnected: boolean },
 ): History {
-  const times = [own, other].flatMap(({ isLone, agreedAtMs = nowMs }) => (isLone ? [] : agreedAtMs))
+  const times = [local, remote].flatMap(({ isLone, agreedAtMs = nowMs }) =>
+    isLone ? [] : agreedAtMs,
+  )
   const lastMs = times.length === 0 ? nowMs : Math.max(...times)
-  const isApart = nowMs - lastMs > TOGETHER_MS && !hasStayed
+  const isOutOfSync = nowMs - lastMs > SYNC_TOLERANCE_MS && !hasStayedConnected
   return {
-    sinceMs: Math.min(own.sinceMs, other.sinceMs),
-    agreedAtMs: isApart ? lastMs : nowMs,
-    replaced: joined(replacedOf(own, nowMs), replacedOf(other, nowMs)),
-    absence: remaining(mergedAbsence(own, other), nowMs),
-    horizon: own.horizon,
+    sinceMs: Math.min(local.sinceMs, remote.sinceMs),
+    agreedAtMs: isOutOfSync ? lastMs : nowMs,
+    replaced: mergeReplacedVersions(
+      getReplacedVersions(local, nowMs),
+      getReplacedVersions(remote, nowMs),
+    ),
+    absence: expireAbsence(mergeAbsences(local, remote), nowMs),
+    horizon: local.horizon,
   }
 }
 
-function mergedAbsence(own: History, other: History): Absence | undefined {
-  if (isWitness(other, own)) return other.absence
-  return own.absence ?? (isWitness(own, other) ? undefined : other.absence)
+function mergeAbsences(local: History, remote: History): Absence | undefined {
+  if (isWitness(remote, local)) return remote.absence
+  return local.absence ?? (isWitness(local, remote) ? undefined : remote.absence)
 }
 
 /**
@@ -186,33 +197,37 @@ function mergedAbsence(own: History, other: History): Absence | undefined {
  * replica is then treated as the cluster, and becomes a witness for nodes that are still away. An
  * absence caused only by a fast clock ends when the clock is corrected.
  */
-function remaining(absence: Absence | undefined, nowMs: number): Absence | undefined {
-  if (absence === undefined || nowMs - absence.toMs > DELETIONS_KEPT_MS) return undefined
+function expireAbsence(absence: Absence | undefined, nowMs: number): Absence | undefined {
+  if (absence === undefined || nowMs - absence.toMs > TOMBSTONE_TTL_MS) return undefined
   if (absence.toMs <= nowMs) return absence
-  return nowMs - absence.fromMs > DELETIONS_KEPT_MS ? { ...absence, toMs: nowMs } : undefined
+  return nowMs - absence.fromMs > TOMBSTONE_TTL_MS ? { ...absence, toMs: nowMs } : undefined
 }
 
-const parseMembers = shaped({
+const parseFields = shapeValidator({
   sinceMs: 'integer',
   agreedAtMs: 'integer?',
   replaced: 'object?',
   absence: 'object?',
   horizon: 'object?',
 })
-const parseAbsence = shaped({ fromMs: 'integer', toMs: 'integer' })
-const parseHorizon = shaped({ certainMs: 'integer', lowestMs: 'integer', ranMs: 'integer' })
+const parseAbsence = shapeValidator({ fromMs: 'integer', toMs: 'integer' })
+const parseWatermark = shapeValidator({
+  certainMs: 'integer',
+  lowestMs: 'integer',
+  ranMs: 'integer',
+})
 
 /** Parses a history from a file or a peer. Returns undefined if there is none, as with 0.2.0. */
 export function parseHistory(value: unknown): History | undefined {
-  const members = parseMembers(value)
-  if (members === undefined) return undefined
-  const { sinceMs, agreedAtMs, replaced, absence, horizon } = members
+  const fields = parseFields(value)
+  if (fields === undefined) return undefined
+  const { sinceMs, agreedAtMs, replaced, absence, horizon } = fields
   return {
     sinceMs,
     isLone: (value as History).isLone === true ? true : undefined,
     agreedAtMs,
     replaced: parseReplaced(replaced),
     absence: parseAbsence(absence),
-    horizon: parseHorizon(horizon),
+    horizon: parseWatermark(horizon),
   }
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { isQuorum, nextMembers } from './members.ts'
+import { isQuorum, computeNextMembers } from './members.ts'
 
 /**
  * Parses a vote notation. `a` is a serving node, and `a>b` is node b that was formerly a. Suffixes:
@@ -27,10 +27,13 @@ test.each([
   ['a', 'abc', 'a', false],
   ['a', 'abc', 'b c', false],
   ['a', 'abc', 'a c', true],
-])('isQuorum: with members %s, former members "%s" and votes %s, returns %s', (members, former, votes, expected) => {
-  const decision = { members: members.split(''), former: former ? former.split('') : undefined }
-  expect(isQuorum(decision, votesOf(votes))).toBe(expected)
-})
+])(
+  'isQuorum: with members %s, former members "%s" and votes %s, returns %s',
+  (members, former, votes, expected) => {
+    const decision = { members: members.split(''), former: former ? former.split('') : undefined }
+    expect(isQuorum(decision, votesOf(votes))).toBe(expected)
+  },
+)
 
 test.each([
   ['b', 'a b c?', 'ba'],
@@ -44,5 +47,5 @@ test.each([
   ['ab', 'a~ b~ c', 'c'],
   ['a', 'a~ b~', 'ab'],
 ])('computeNextMembers: members %s with votes %s become %s', (members, votes, expected) => {
-  expect(nextMembers(members.split(''), votesOf(votes)).join('')).toBe(expected)
+  expect(computeNextMembers(members.split(''), votesOf(votes)).join('')).toBe(expected)
 })

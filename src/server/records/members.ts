@@ -1,4 +1,4 @@
-import type { Decision, Vote } from './voter.ts'
+import type { Proposal, Vote } from './voter.ts'
 
 /** The maximum size of the voter set, so that a proposal always fits in one RPC. */
 const MEMBERS_MAX = 255
@@ -8,13 +8,13 @@ const MEMBERS_MAX = 255
  * its `state_dir` had before. A vote never counts for two members, so a copied directory adds no
  * votes.
  */
-export function memberOf({ ids }: Vote, members: readonly string[]): string | undefined {
+export function findMemberId({ ids }: Vote, members: readonly string[]): string | undefined {
   return ids.findLast((id) => members.includes(id))
 }
 
 /** Returns the members that are not represented by any vote. */
-export function absentOf(members: readonly string[], votes: readonly Vote[]): string[] {
-  const present = new Set(votes.map((vote) => memberOf(vote, members)))
+export function findAbsentMembers(members: readonly string[], votes: readonly Vote[]): string[] {
+  const present = new Set(votes.map((vote) => findMemberId(vote, members)))
   return members.filter((id) => !present.has(id))
 }
 
@@ -23,8 +23,8 @@ export function absentOf(members: readonly string[], votes: readonly Vote[]): st
  * the tie.
  */
 export function isMajority(members: readonly string[], absent: readonly string[]): boolean {
-  const lead = members.length - 2 * absent.length
-  return lead > 0 || (lead === 0 && !absent.includes(members[0] as string))
+  const margin = members.length - 2 * absent.length
+  return margin > 0 || (margin === 0 && !absent.includes(members[0] as string))
 }
 
 /**
@@ -35,12 +35,14 @@ export function isMajority(members: readonly string[], absent: readonly string[]
  * cast on the other side of a partition. Its vote therefore counts only if no member is absent.
  */
 export function isQuorum(
-  { members, former }: Pick<Decision, 'members' | 'former'>,
+  { members, former }: Pick<Proposal, 'members' | 'former'>,
   votes: readonly Vote[],
 ): boolean {
-  const informed = votes.filter(({ accepted }) => accepted !== undefined)
+  const votesWithState = votes.filter(({ accepted }) => accepted !== undefined)
   return [members, former ?? members].every(
-    (ids) => absentOf(ids, votes).length === 0 || isMajority(ids, absentOf(ids, informed)),
+    (ids) =>
+      findAbsentMembers(ids, votes).length === 0 ||
+      isMajority(ids, findAbsentMembers(ids, votesWithState)),
   )
 }
 
@@ -53,19 +55,26 @@ export function isQuorum(
  * - An absent member stays, since it may only be partitioned. Each added node replaces one absent
  *   member, and further absent members are removed as needed to keep the present nodes a majority.
  */
-export function nextMembers(members: readonly string[], votes: readonly Vote[]): readonly string[] {
+export function computeNextMembers(
+  members: readonly string[],
+  votes: readonly Vote[],
+): readonly string[] {
   const needsDisk = votes.some(({ hasDisk }) => hasDisk)
-  const staying = votes.filter(({ phase, hasDisk }) => phase !== 'stopping' && hasDisk >= needsDisk)
-  const holderOf = (id: string) =>
-    staying.find(({ nodeId }) => nodeId === id) ??
-    staying.find((vote) => memberOf(vote, members) === id)
-  const kept = members.flatMap((id) => holderOf(id) ?? [])
-  const added = staying.filter((vote) => vote.phase === 'serving' && !kept.includes(vote))
+  const eligible = votes.filter(
+    ({ phase, hasDisk }) => phase !== 'stopping' && hasDisk >= needsDisk,
+  )
+  const findVoteFor = (id: string) =>
+    eligible.find(({ nodeId }) => nodeId === id) ??
+    eligible.find((vote) => findMemberId(vote, members) === id)
+  const kept = members.flatMap((id) => findVoteFor(id) ?? [])
+  const added = eligible.filter((vote) => vote.phase === 'serving' && !kept.includes(vote))
   const present = [...kept, ...added].map(({ nodeId }) => nodeId)
   if (present.length === 0) return members
-  const absent = absentOf(members, votes)
-  const waitedFor = Math.max(0, Math.min(absent.length - added.length, present.length - 1))
-  const awaited = new Set(absent.slice(0, waitedFor))
-  const remaining = members.flatMap((id) => holderOf(id)?.nodeId ?? (awaited.has(id) ? id : []))
+  const absent = findAbsentMembers(members, votes)
+  const retainedCount = Math.max(0, Math.min(absent.length - added.length, present.length - 1))
+  const retainedAbsent = new Set(absent.slice(0, retainedCount))
+  const remaining = members.flatMap(
+    (id) => findVoteFor(id)?.nodeId ?? (retainedAbsent.has(id) ? id : []),
+  )
   return [...remaining, ...added.map(({ nodeId }) => nodeId).sort()].slice(0, MEMBERS_MAX)
 }

@@ -3,7 +3,7 @@ import type { MissingNode } from '../rpc/gather.ts'
 import type { RecordId, SharedRecord } from './record.ts'
 
 /** The result of a write, as returned by the API. */
-export interface Written {
+export interface WriteResult {
   /** Whether the write was persisted to the database or to this node's disk. */
   readonly durable: boolean
   /** The nodes that do not enforce the write yet, and why. Absent if there are none. */
@@ -13,7 +13,7 @@ export interface Written {
 }
 
 /** The result of a write, including the versions that were written. */
-export interface WrittenRecords extends Written {
+export interface WriteResultWithRecords extends WriteResult {
   readonly records: readonly SharedRecord[]
 }
 
@@ -47,20 +47,20 @@ export interface RecordBackend {
    * Writes the versions that `draft` returns. The backend may call `draft` again after a conflict,
    * so it must build them from the node's current records each time.
    */
-  write(draft: () => readonly SharedRecord[]): Promise<WrittenRecords>
+  write(draft: () => readonly SharedRecord[]): Promise<WriteResultWithRecords>
   /** Fetches the backend's version of a record and resolves with the backend's current time. */
   refresh(id: RecordId, exclusion: Exclusion): Promise<number>
   /**
    * Writes a record unless the backend has a newer version than `expected`, in which case it writes
    * nothing and resolves with undefined.
    */
-  swap(
+  compareAndSwap(
     record: SharedRecord,
-    seen: SharedRecord | undefined,
+    expected: SharedRecord | undefined,
     exclusion: Exclusion,
-  ): Promise<Written | undefined>
+  ): Promise<WriteResult | undefined>
 }
 
-export function writtenOf(durable: boolean, missing: readonly MissingNode[]): Written {
+export function toWriteResult(durable: boolean, missing: readonly MissingNode[]): WriteResult {
   return { durable, ...(missing.length > 0 && { missing_nodes: missing }) }
 }

@@ -32,28 +32,34 @@ async function written(savedAtMs = 1_000) {
 
 const edit = (path, change) => writeFileSync(path, change(readFileSync(path, 'utf8')))
 
-test.each([0, 250, 251, 500, 501])('RecordFiles: %i records survive a write and read', async (length) => {
-  const files = new RecordFiles(stateFolder(), new RecordingLogger())
-  const records = Array.from({ length }, (_, index) => record(`😀${index}`))
-  await files.replace({ ...content(1_000, 0), records })
-  expect((await files.read(parseRecord)).records).toEqual(records)
-})
+test.each([0, 250, 251, 500, 501])(
+  'RecordFiles: %i records survive a write and read',
+  async (length) => {
+    const files = new RecordFiles(stateFolder(), new RecordingLogger())
+    const records = Array.from({ length }, (_, index) => record(`😀${index}`))
+    await files.replace({ ...content(1_000, 0), records })
+    expect((await files.read(parseRecord)).records).toEqual(records)
+  },
+)
 
-test.each(['snapshot', 'log'])('RecordFiles: a flipped bit in the %s never yields wrong data', async (name) => {
-  const { read, [name]: path } = await written()
-  const bytes = readFileSync(path)
-  let refused = 0
-  // Skip the end of the last line, where corruption looks like a torn write.
-  const length = bytes.length - (name === 'log' ? 32 : 0)
-  for (let at = 0; at < length; at++) {
-    writeFileSync(path, bytes.with(at, bytes[at] ^ 1))
-    const outcome = await read().catch(({ code }) => code)
-    expect(['damaged', 'abcd since 3']).toContain(outcome)
-    if (outcome === 'damaged') refused += 1
-  }
-  // The only harmless bit flip is in the name of a checksum property.
-  expect(length - refused).toBe((name === 'log' ? 2 : 1) * 'checksum'.length)
-})
+test.each(['snapshot', 'log'])(
+  'RecordFiles: a flipped bit in the %s never yields wrong data',
+  async (name) => {
+    const { read, [name]: path } = await written()
+    const bytes = readFileSync(path)
+    let refused = 0
+    // Skip the end of the last line, where corruption looks like a torn write.
+    const length = bytes.length - (name === 'log' ? 32 : 0)
+    for (let at = 0; at < length; at++) {
+      writeFileSync(path, bytes.with(at, bytes[at] ^ 1))
+      const outcome = await read().catch(({ code }) => code)
+      expect(['damaged', 'abcd since 3']).toContain(outcome)
+      if (outcome === 'damaged') refused += 1
+    }
+    // The only harmless bit flip is in the name of a checksum property.
+    expect(length - refused).toBe((name === 'log' ? 2 : 1) * 'checksum'.length)
+  },
+)
 
 test.each([
   [[1, 2], 'line 1 of 2 was written as line 2'],

@@ -4,13 +4,13 @@ import { constants } from 'node:fs'
 import { join } from 'node:path'
 import type { Logger } from '../../log/logger.ts'
 import { errorCode } from '../../std/errors.ts'
-import { jsonOf, shaped } from '../../std/shape.ts'
-import { endsWithChecksum, hasRightChecksum, withChecksum } from './checksum.ts'
+import { tryParseJson, shapeValidator } from '../../std/shape.ts'
+import { endsWithChecksum, hasValidChecksum, withChecksum } from './checksum.ts'
 import { type History, parseHistory } from './history.ts'
 import type { RecordStorage, SavedRecords } from './record-saver.ts'
-import { DELETIONS_KEPT_MS } from './record-set.ts'
+import { TOMBSTONE_TTL_MS } from './record-set.ts'
 import type { RecordParser, SharedRecord } from './record.ts'
-import { StateFile, OWNER_ONLY, syncFolderOf } from './state-file.ts'
+import { StateFile, OWNER_ONLY, syncParentDirectory } from './state-file.ts'
 
 /** The log is not compacted below this size, however small the snapshot is. */
 const LOG_BYTES_MIN = 1024 * 1024
@@ -19,9 +19,9 @@ const PROBE_BYTES = 4096
 
 const REMEDY =
   'restore the directory from a backup, or move records.json and records.log aside to start ' +
-    'with the records of the other nodes'
+  'with the records of the other nodes'
 
-const parseEntry = shaped({
+const parseEntry = shapeValidator({
   atMs: 'integer',
   records: 'list',
   generation: 'integer?',
@@ -69,12 +69,12 @@ export class RecordFiles implements RecordStorage {
   /** The highest generation in either file. */
   private generation = 0
   /** Whether another program has truncated or removed a file. Only a new snapshot repairs that. */
-  private isCut = false
+  private isTruncated = false
 
-  constructor(folder: string, logger: Logger) {
-    this.path = join(folder, 'records.json')
-    this.logPath = join(folder, 'records.log')
-    this.probePath = join(folder, 'probe')
+  constructor(directory: string, logger: Logger) {
+    this.path = join(directory, 'records.json')
+    this.logPath = join(directory, 'records.log')
+    this.probePath = join(directory, 'probe')
     this.snapshot = new StateFile(this.path, { hasChecksum: true, remedy: REMEDY })
     this.log = new StateFile(this.logPath, { remedy: REMEDY })
     this.logger = logger
@@ -85,7 +85,7 @@ export class RecordFiles implements RecordStorage {
    * compaction proportional to the bytes appended, regardless of the number of records.
    */
   get needsSnapshot(): boolean {
-    if (this.isCut || this.snapshotBytes === 0) return true
+    if (this.isTruncated || this.snapshotBytes === 0) return true
     return this.logBytes > Math.max(LOG_BYTES_MIN, this.snapshotBytes)
   }
 
@@ -95,19 +95,20 @@ export class RecordFiles implements RecordStorage {
    */
   async read(parse: RecordParser): Promise<SavedRecords | undefined> {
     const saved = await this.readSnapshot(parse)
-    const logged = await this.readLog(parse)
-    const last = logged.at(-1)
+    const logEntries = await this.readLog(parse)
+    const last = logEntries.at(-1)
     this.generation = Math.max(saved?.generation ?? 0, last?.generation ?? 0)
     if (last === undefined) return saved
-    if (saved === undefined) throw this.log.damaged('its snapshot records.json is missing')
+    if (saved === undefined)
+      throw this.log.createCorruptionError('its snapshot records.json is missing')
     if ((saved.generation ?? this.generation) < this.generation) {
-      throw this.log.damaged('it belongs to a newer snapshot than records.json')
+      throw this.log.createCorruptionError('it belongs to a newer snapshot than records.json')
     }
     const isLogNewer =
       last.generation === undefined
         ? last.atMs >= saved.savedAtMs
         : last.generation === saved.generation
-    if (!isLogNewer && saved.savedAtMs - last.atMs > DELETIONS_KEPT_MS) {
+    if (!isLogNewer && saved.savedAtMs - last.atMs > TOMBSTONE_TTL_MS) {
       // Only 0.2.0 writes a snapshot and leaves the log in place. It ran long enough for tombstones
       // to expire, so replaying the log could resurrect deleted records.
       this.logger.warn('log of records ignored: far older than the snapshot', {
@@ -118,14 +119,14 @@ export class RecordFiles implements RecordStorage {
     return {
       savedAtMs: Math.max(last.atMs, saved.savedAtMs),
       history: (isLogNewer ? last.history : undefined) ?? saved.history,
-      records: [saved.records, ...logged.map(({ records }) => records)].flat(),
+      records: [saved.records, ...logEntries.map(({ records }) => records)].flat(),
     }
   }
 
   async append(records: readonly SharedRecord[], atMs: number, history: History): Promise<void> {
     if (this.snapshotBytes === 0) throw new Error('the first snapshot has not been written yet')
-    await this.noticeCut()
-    if (this.isCut) throw new Error('another program has removed or truncated the files')
+    await this.detectTruncation()
+    if (this.isTruncated) throw new Error('another program has removed or truncated the files')
     const entry = { atMs, generation: this.generation, line: this.logLines + 1, history, records }
     const line = Buffer.from(`${withChecksum(JSON.stringify(entry))}\n`)
     const file = await open(this.logPath, constants.O_WRONLY | constants.O_CREAT, OWNER_ONLY.file)
@@ -137,7 +138,7 @@ export class RecordFiles implements RecordStorage {
     } finally {
       await file.close()
     }
-    if (this.logBytes === 0) await syncFolderOf(this.logPath)
+    if (this.logBytes === 0) await syncParentDirectory(this.logPath)
     this.logBytes += line.length
     this.logLines += 1
   }
@@ -148,7 +149,7 @@ export class RecordFiles implements RecordStorage {
     await rm(this.logPath, { force: true })
     this.logBytes = 0
     this.logLines = 0
-    this.isCut = false
+    this.isTruncated = false
     this.snapshotBytes = (await stat(this.path)).size
   }
 
@@ -164,24 +165,31 @@ export class RecordFiles implements RecordStorage {
     } finally {
       await rm(this.probePath, { force: true }).catch(() => {})
     }
-    await this.noticeCut()
+    await this.detectTruncation()
   }
 
-  private async noticeCut(): Promise<void> {
-    const [snapshotBytes, logBytes] = await Promise.all([sizeOf(this.path), sizeOf(this.logPath)])
-    this.isCut ||= snapshotBytes === 0 || logBytes < this.logBytes
+  private async detectTruncation(): Promise<void> {
+    const [snapshotBytes, logBytes] = await Promise.all([
+      getFileSize(this.path),
+      getFileSize(this.logPath),
+    ])
+    this.isTruncated ||= snapshotBytes === 0 || logBytes < this.logBytes
   }
 
   private async readSnapshot(parse: RecordParser): Promise<Snapshot | undefined> {
     const content = await this.snapshot.read()
     if (content === undefined) return undefined
     const { savedAtMs, history, records, generation } = content
-    if (!Array.isArray(records)) throw this.snapshot.damaged('it has no list of records')
-    if (typeof savedAtMs !== 'number') throw this.snapshot.damaged('it has no savedAtMs timestamp')
-    const parsed = records.map((written, index) => {
-      const record = parse(written)
+    if (!Array.isArray(records))
+      throw this.snapshot.createCorruptionError('it has no list of records')
+    if (typeof savedAtMs !== 'number')
+      throw this.snapshot.createCorruptionError('it has no savedAtMs timestamp')
+    const parsed = records.map((raw, index) => {
+      const record = parse(raw)
       if (record !== undefined) return record
-      throw this.snapshot.damaged(`record ${index + 1} of ${records.length} is damaged`)
+      throw this.snapshot.createCorruptionError(
+        `record ${index + 1} of ${records.length} is damaged`,
+      )
     })
     return {
       savedAtMs,
@@ -194,20 +202,20 @@ export class RecordFiles implements RecordStorage {
   private async readLog(parse: RecordParser): Promise<LogEntry[]> {
     const lines = ((await this.log.readText()) ?? '').split(/\r?\n/).filter((line) => line !== '')
     return lines.flatMap((line, index) => {
-      const json = jsonOf(line)
+      const json = tryParseJson(line)
       if (json === undefined && index === lines.length - 1 && isTorn(line)) {
         this.logger.warn('torn last entry of the log of records dropped', { path: this.logPath })
         return []
       }
-      const place = `line ${index + 1} of ${lines.length}`
+      const position = `line ${index + 1} of ${lines.length}`
       const entry = parseEntry(json)
-      const records = entry?.records.flatMap((written) => parse(written) ?? []) ?? []
-      const isChanged = entry?.checksum !== undefined && !hasRightChecksum(line)
-      if (entry?.records.length !== records.length || isChanged) {
-        throw this.log.damaged(`${place} is damaged`)
+      const records = entry?.records.flatMap((raw) => parse(raw) ?? []) ?? []
+      const hasBadChecksum = entry?.checksum !== undefined && !hasValidChecksum(line)
+      if (entry?.records.length !== records.length || hasBadChecksum) {
+        throw this.log.createCorruptionError(`${position} is damaged`)
       }
       if (entry.line !== undefined && entry.line !== index + 1) {
-        throw this.log.damaged(`${place} was written as line ${entry.line}`)
+        throw this.log.createCorruptionError(`${position} was written as line ${entry.line}`)
       }
       const { atMs, generation, history } = entry
       return { atMs, generation, history: parseHistory(history), records }
@@ -234,7 +242,7 @@ function isTorn(line: string): boolean {
 }
 
 /** Returns the size of a file, or 0 if it does not exist. */
-async function sizeOf(path: string): Promise<number> {
+async function getFileSize(path: string): Promise<number> {
   try {
     return (await stat(path)).size
   } catch (error) {

@@ -13,9 +13,9 @@ export interface RecordKind<Value extends object> {
    * records that have an expiry, but never these. Take their timestamps from
    * `RecordStore.getClusterTime`.
    */
-  readonly takesAccessAway?: boolean
+  readonly revokesAccess?: boolean
   /** Returns the tenant that owns a record. Deleting the tenant deletes the record too. */
-  tenantOf?(key: string, value: Value): string
+  getTenantId?(key: string, value: Value): string
 }
 
 export function defineRecordKind<Value extends object>(kind: RecordKind<Value>): RecordKind<Value> {
@@ -31,7 +31,7 @@ export interface LiveRecord<Value> {
 }
 
 /** The new content of a record. Omit `value` to delete the record. */
-export interface Replacement<Value> {
+export interface RecordUpdate<Value> {
   readonly value?: Value
   readonly expiresAtMs?: number | undefined
   /**

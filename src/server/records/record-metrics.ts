@@ -2,28 +2,32 @@ import type { Metrics } from '../../metrics/metrics.ts'
 import type { RecordStore } from './record-store.ts'
 
 /** Registers the record store's metrics. */
-export function measureRecords(metrics: Metrics, records: RecordStore): void {
-  const byKind = (reading: 'count' | 'budget') => () =>
-    records.readings().kinds.map((of) => ({ labels: { kind: of.kind }, value: of[reading] }))
+export function registerRecordMetrics(metrics: Metrics, records: RecordStore): void {
+  const byKind = (field: 'count' | 'budget') => () =>
+    records.getStats().kinds.map((stats) => ({ labels: { kind: stats.kind }, value: stats[field] }))
   metrics.gauge('piko_records', 'Number of active replicated records, by kind.', byKind('count'))
-  metrics.gauge('piko_records_budget', 'Maximum number of active records, by kind.', byKind('budget'))
+  metrics.gauge(
+    'piko_records_budget',
+    'Maximum number of active records, by kind.',
+    byKind('budget'),
+  )
   metrics.gauge(
     'piko_records_unsaved',
     'Number of changed records not yet persisted to state_dir.',
-    () => records.readings().unsaved,
+    () => records.getStats().unsaved,
   )
-  metrics.counterOf(
+  metrics.counterFunc(
     'piko_records_save_failures_total',
     'Failed writes of records to state_dir. Writes are retried every 2 s.',
-    () => records.readings().failures,
+    () => records.getStats().failures,
   )
   metrics.gauge(
     'piko_clock_offset_seconds',
     'How far the clock of this node is ahead of the median of other nodes and the database.',
-    () => records.readings().clockOffsetMs / 1_000,
+    () => records.getStats().clockOffsetMs / 1_000,
   )
   metrics.gauge('piko_database_up', 'Whether the database of state_url is available.', () => {
-    const { isDatabaseUp } = records.readings()
+    const { isDatabaseUp } = records.getStats()
     return isDatabaseUp === undefined ? [] : [{ labels: {}, value: Number(isDatabaseUp) }]
   })
 }

@@ -30,7 +30,7 @@ test('RecordSaver: after records are dropped, persists the new history only with
   const parts = { storage, logger: new LogWatch(), content: () => ({}), nowMs: () => 0 }
   const saver = new RecordSaver({ ...parts, history: () => history })
   history = { sinceMs: 0 }
-  await saver.saveAll()
+  await saver.saveSnapshot()
   await saver.save([])
   expect(append.mock.calls.map((call) => call[2])).toEqual([absent, absent])
 })

@@ -3,7 +3,7 @@ import { describeError } from '../../std/errors.ts'
 import { CoalescedWrites, SerialQueue } from '../../std/serial-queue.ts'
 import type { Fault } from '../problems/problem-list.ts'
 import type { History } from './history.ts'
-import { type SharedRecord, type RecordParser, idOf } from './record.ts'
+import { type SharedRecord, type RecordParser, formatRecordId } from './record.ts'
 
 /** The record store state that a node persists. */
 export interface SavedRecords {
@@ -44,12 +44,12 @@ const RETRY_MS = 2_000
 /**
  * How often the storage is probed, so that an idle node reports a full disk before a write fails.
  */
-const PROBE_MS = 10_000
+const PROBE_INTERVAL_MS = 10_000
 /**
  * How often an idle node persists the current time, so that it can measure its downtime after a
  * restart.
  */
-const ALIVE_MS = 3_600_000
+const TIMESTAMP_INTERVAL_MS = 3_600_000
 
 /**
  * Persists changed records, one write at a time. Changes that arrive during a write are batched
@@ -64,7 +64,7 @@ export class RecordSaver {
   private readonly options: RecordSaverOptions
   private readonly writes = new CoalescedWrites<boolean>()
   /** Keeps writes and probes from overlapping. */
-  private readonly calls = new SerialQueue()
+  private readonly storageQueue = new SerialQueue()
   /** The newest version of each record that has not been persisted yet. */
   private readonly unsaved = new Map<string, SharedRecord>()
   private isSnapshotDue = false
@@ -74,15 +74,15 @@ export class RecordSaver {
   /** The errors from the last write and the last probe, or undefined if they succeeded. */
   private writeError: string | undefined
   private probeError: string | undefined
-  private triedMs: number
+  private lastAttemptMs: number
   /** When the last probe finished. Undefined while a probe is running. */
-  private probedMs: number | undefined
+  private lastProbeMs: number | undefined
 
   constructor(options: RecordSaverOptions) {
     this.options = options
     this.savedHistory = options.history()
-    this.triedMs = options.nowMs()
-    this.probedMs = this.triedMs
+    this.lastAttemptMs = options.nowMs()
+    this.lastProbeMs = this.lastAttemptMs
   }
 
   /** The `disk-unwritable` problem, set while writes or probes are failing. */
@@ -104,12 +104,12 @@ export class RecordSaver {
    * Resolves with whether these records and all earlier ones have been persisted. Never rejects.
    */
   async save(records: readonly SharedRecord[]): Promise<boolean> {
-    for (const record of records) this.unsaved.set(idOf(record), record)
-    return this.writes.run(async () => this.calls.run(async () => this.write()))
+    for (const record of records) this.unsaved.set(formatRecordId(record), record)
+    return this.writes.run(async () => this.storageQueue.run(async () => this.write()))
   }
 
   /** Writes a snapshot. Needed after dropping a record, which the log cannot express. */
-  async saveAll(): Promise<boolean> {
+  async saveSnapshot(): Promise<boolean> {
     this.isSnapshotDue = true
     return this.save([])
   }
@@ -117,12 +117,12 @@ export class RecordSaver {
   /** Starts any work that is due: a probe, a retry, a compaction or the hourly timestamp update. */
   tick(): void {
     const { storage, nowMs } = this.options
-    const pauseMs = this.probeError === undefined ? PROBE_MS : RETRY_MS
-    if (Math.abs(nowMs() - (this.probedMs ?? nowMs())) >= pauseMs) void this.probe()
-    const waitedMs = Math.abs(nowMs() - this.triedMs)
-    if (waitedMs < RETRY_MS && this.isFailing) return
+    const probeIntervalMs = this.probeError === undefined ? PROBE_INTERVAL_MS : RETRY_MS
+    if (Math.abs(nowMs() - (this.lastProbeMs ?? nowMs())) >= probeIntervalMs) void this.probe()
+    const sinceAttemptMs = Math.abs(nowMs() - this.lastAttemptMs)
+    if (sinceAttemptMs < RETRY_MS && this.isFailing) return
     if (storage.needsSnapshot) void this.compact()
-    else if (this.isFailing || waitedMs >= ALIVE_MS) void this.save([])
+    else if (this.isFailing || sinceAttemptMs >= TIMESTAMP_INTERVAL_MS) void this.save([])
   }
 
   private get isFailing(): boolean {
@@ -131,15 +131,15 @@ export class RecordSaver {
 
   private async probe(): Promise<void> {
     const { storage, nowMs } = this.options
-    this.probedMs = undefined
-    this.probeError = await failureOf(this.calls.run(async () => storage.probe()))
-    this.probedMs = nowMs()
+    this.lastProbeMs = undefined
+    this.probeError = await captureError(this.storageQueue.run(async () => storage.probe()))
+    this.lastProbeMs = nowMs()
   }
 
   private async compact(): Promise<void> {
     if (this.isCompacting) return
     this.isCompacting = true
-    await this.saveAll()
+    await this.saveSnapshot()
     this.isCompacting = false
   }
 
@@ -148,19 +148,22 @@ export class RecordSaver {
     const records = [...this.unsaved.values()]
     let { isSnapshotDue } = this
     this.isSnapshotDue = false
-    this.triedMs = nowMs()
+    this.lastAttemptMs = nowMs()
     // Append even if a snapshot follows: a disk with no room for a second copy of all records may
     // still fit these. Keep the old history in that case, because the new one would mark the
     // dropped records still on disk as trusted.
     if (!isSnapshotDue) this.savedHistory = history()
-    const appendError = await failureOf(storage.append(records, nowMs(), this.savedHistory))
+    const appendError = await captureError(storage.append(records, nowMs(), this.savedHistory))
     isSnapshotDue ||= appendError !== undefined && storage.needsSnapshot
-    const replaceError = isSnapshotDue ? await failureOf(storage.replace(content())) : appendError
+    const replaceError = isSnapshotDue
+      ? await captureError(storage.replace(content()))
+      : appendError
     if (isSnapshotDue && replaceError !== undefined) this.isSnapshotDue = true
     this.report(replaceError)
     if (appendError !== undefined && replaceError !== undefined) return false
     for (const record of records) {
-      if (this.unsaved.get(idOf(record)) === record) this.unsaved.delete(idOf(record))
+      if (this.unsaved.get(formatRecordId(record)) === record)
+        this.unsaved.delete(formatRecordId(record))
     }
     return true
   }
@@ -178,6 +181,6 @@ export class RecordSaver {
   }
 }
 
-async function failureOf(write: Promise<void>): Promise<string | undefined> {
+async function captureError(write: Promise<void>): Promise<string | undefined> {
   return write.then(() => undefined, describeError)
 }

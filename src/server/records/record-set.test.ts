@@ -1,13 +1,13 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import {
-  DELETIONS_KEPT_MS,
+  TOMBSTONE_TTL_MS,
   RECORD_BYTES_MAX,
   RecordSet,
   type RecordPage,
   KIND_BYTES_MAX,
 } from './record-set.ts'
-import { parseRecord, type SharedRecord, FIRST_KINDS } from './record.ts'
+import { parseRecord, type SharedRecord, LEGACY_KINDS } from './record.ts'
 
 const NOW = 1_000_000
 
@@ -22,7 +22,7 @@ const put = (set: RecordSet, key: string, value: object | undefined, nowMs = NOW
 
 /** Generates realistic records from few keys and versions, so that many of them conflict. */
 const records: fc.Arbitrary<SharedRecord> = fc.record({
-  kind: fc.constantFrom(...FIRST_KINDS),
+  kind: fc.constantFrom(...LEGACY_KINDS),
   key: fc.constantFrom('a', 'b', 'c'),
   counter: fc.integer({ min: NOW, max: NOW + 3 }),
   nodeId: fc.constantFrom('n1', 'n2'),
@@ -55,10 +55,10 @@ test('RecordSet: two replicas converge by exchanging the buckets that differ', (
       sets[0].merge(one, NOW)
       sets[1].merge(other, NOW)
       for (const [to, from] of [sets, [sets[1], sets[0]] as const]) {
-        to.merge(from.pageFor(to.bucketDigests()).records, NOW)
+        to.merge(from.getDiffPage(to.bucketDigests()).records, NOW)
       }
       expect(sets[0].digest).toBe(sets[1].digest)
-      expect(sets[0].pageFor(sets[1].bucketDigests())).toEqual({ records: [] })
+      expect(sets[0].getDiffPage(sets[1].bucketDigests())).toEqual({ records: [] })
     }),
   )
 })
@@ -72,7 +72,7 @@ test.each([
   const to = new RecordSet()
   const sizes: number[] = []
   for (let page: RecordPage = { records: [], nextBucket: 0 }; page.nextBucket !== undefined;) {
-    page = from.pageFor([], page.nextBucket, page.after ?? start)
+    page = from.getDiffPage([], page.nextBucket, page.after ?? start)
     to.merge(page.records, NOW)
     sizes.push(page.records.length)
   }
@@ -136,7 +136,7 @@ test('RecordSet: a tombstone blocks a deleted record for 30 days and then expire
   const set = new RecordSet()
   const old = put(set, 'a', { x: 1 })
   put(set, 'a', undefined)
-  const lastMs = NOW + DELETIONS_KEPT_MS - 1
+  const lastMs = NOW + TOMBSTONE_TTL_MS - 1
   set.expire(lastMs)
   expect(set.merge([old], lastMs)).toEqual([])
   expect(set.get('tenant', 'a', lastMs)).toBeUndefined()
@@ -186,8 +186,8 @@ test('RecordSet: later kinds do not affect anything that a 0.2.0 node sees', () 
   const later = { kind: 'certificate', key: 'a', counter: NOW + 9, nodeId: 'n', value }
   mixed.merge([known, later], NOW)
   expect([mixed.digest, mixed.highestCounter]).toEqual([plain.digest, plain.highestCounter])
-  expect(mixed.pageFor(plain.bucketDigests().slice(0, 64))).toEqual({ records: [] })
-  expect(mixed.pageFor(plain.bucketDigests()).records).toEqual([later])
+  expect(mixed.getDiffPage(plain.bucketDigests().slice(0, 64))).toEqual({ records: [] })
+  expect(mixed.getDiffPage(plain.bucketDigests()).records).toEqual([later])
   expect(plain.laterDigest).toBe('')
   expect(mixed.laterDigest).not.toBe('')
 })

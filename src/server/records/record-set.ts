@@ -1,14 +1,14 @@
 import { DAY_MS } from '../../std/duration.ts'
 import { CodedError } from '../../std/errors.ts'
 import {
-  hashOf,
+  sha256,
   isRecordKey,
-  recordText,
+  serializeCanonical,
   type RecordValue,
-  replaces,
+  supersedes,
   type SharedRecord,
-  FIRST_KINDS,
-  idOf,
+  LEGACY_KINDS,
+  formatRecordId,
 } from './record.ts'
 
 /** The maximum size of a record's value, serialized as JSON. */
@@ -31,13 +31,13 @@ const OVERHEAD_BYTES = 128
  * How long a tombstone is kept. A node that is stopped for longer may miss the deletion (see
  * history.ts).
  */
-export const DELETIONS_KEPT_MS = 30 * DAY_MS
+export const TOMBSTONE_TTL_MS = 30 * DAY_MS
 
 /**
  * A tombstone that arrives more than this long after it was written is late. Shorter delays can be
  * explained by clock skew or a restart.
  */
-const LATE_MS = 3_600_000
+const LATE_TOMBSTONE_MS = 3_600_000
 
 /**
  * The number of buckets for the legacy kinds. The later kinds use the same number, following them.
@@ -95,7 +95,7 @@ interface KindIndex {
 type NewRecord = Pick<SharedRecord, 'kind' | 'key' | 'nodeId' | 'value' | 'expiresAtMs'>
 
 /** Called for each version that a merge stores, along with the version that it replaces. */
-type Took = (record: SharedRecord, previous: SharedRecord | undefined) => void
+type VersionStoredCallback = (record: SharedRecord, previous: SharedRecord | undefined) => void
 
 /** One page of the records that a node pulls from a peer. */
 export interface RecordPage {
@@ -122,27 +122,27 @@ export class RecordSet {
   private readonly kinds = new Map<string, KindIndex>()
   private readonly buckets = Array.from({ length: BUCKETS }, () => new Set<Entry>())
   /** The purgeable entries, which are not in any bucket. */
-  private readonly forgotten = new Set<Entry>()
+  private readonly purgeableEntries = new Set<Entry>()
   /**
    * The XOR of the hashes in each bucket. It is order-independent, and XORing a hash again removes
    * it.
    */
   private readonly digests = new BigUint64Array(BUCKETS)
   /** No record changes phase while the clock stays between these two times. */
-  private lastEndMs = Number.NEGATIVE_INFINITY
-  private nextEndMs = Number.POSITIVE_INFINITY
+  private lastTransitionMs = Number.NEGATIVE_INFINITY
+  private nextTransitionMs = Number.POSITIVE_INFINITY
   /** The highest counter that this set has ever held for a record of a legacy kind. */
   highestCounter = 0
-  private readonly took: Took
+  private readonly onVersionStored: VersionStoredCallback
 
-  constructor(took: Took = () => {}) {
-    this.took = took
+  constructor(onVersionStored: VersionStoredCallback = () => {}) {
+    this.onVersionStored = onVersionStored
   }
 
   /** Returns a record if it is active, meaning neither deleted nor expired. */
   get(kind: string, key: string, nowMs: number): SharedRecord | undefined {
     const record = this.latest(kind, key)
-    return record !== undefined && isInForce(record, nowMs) ? record : undefined
+    return record !== undefined && isActive(record, nowMs) ? record : undefined
   }
 
   /** Returns the newest version, even if it is a tombstone, expired or purgeable. */
@@ -153,7 +153,7 @@ export class RecordSet {
   /** Yields the active records of a kind. */
   *list(kind: string, nowMs: number): Generator<SharedRecord> {
     for (const { record } of this.kinds.get(kind)?.entries.values() ?? []) {
-      if (isInForce(record, nowMs)) yield record
+      if (isActive(record, nowMs)) yield record
     }
   }
 
@@ -163,7 +163,7 @@ export class RecordSet {
   }
 
   /** Like `all`, but also includes purgeable versions. */
-  *held(): Generator<SharedRecord> {
+  *allIncludingPurgeable(): Generator<SharedRecord> {
     for (const { record } of this.entries()) yield record
   }
 
@@ -179,7 +179,7 @@ export class RecordSet {
   hasRoomFor(kind: string, otherKinds = 0): boolean {
     const index = this.kinds.get(kind)
     if (index !== undefined) return index.byteLength < MERGED_BYTES_MAX
-    return this.kinds.size + otherKinds < KINDS_MAX || FIRST_KINDS.includes(kind)
+    return this.kinds.size + otherKinds < KINDS_MAX || LEGACY_KINDS.includes(kind)
   }
 
   /**
@@ -195,28 +195,28 @@ export class RecordSet {
     // if that had no expiry. Otherwise a node that missed this write could resurrect the previous
     // version. If a fast clock has inflated the previous counter, the 30 days start from that
     // counter, as `mayBeDeleted` expects.
-    const deletionEndMs = Math.max(nowMs, previous?.record.counter ?? 0) + DELETIONS_KEPT_MS
+    const tombstoneExpiryMs = Math.max(nowMs, previous?.record.counter ?? 0) + TOMBSTONE_TTL_MS
     const previousKeptUntilMs =
-      previous === undefined ? 0 : (previous.record.keptUntilMs ?? deletionEndMs)
-    const endMs = value === undefined ? deletionEndMs : expiresAtMs
-    const written = {
+      previous === undefined ? 0 : (previous.record.keptUntilMs ?? tombstoneExpiryMs)
+    const retainUntilMs = value === undefined ? tombstoneExpiryMs : expiresAtMs
+    const drafted = {
       ...record,
       value: value && (JSON.parse(JSON.stringify(value)) as RecordValue),
       counter,
-      keptUntilMs: endMs && Math.max(endMs, previousKeptUntilMs),
+      keptUntilMs: retainUntilMs && Math.max(retainUntilMs, previousKeptUntilMs),
     }
-    this.checkLimits(written, budget)
-    return written
+    this.checkLimits(drafted, budget)
+    return drafted
   }
 
   /** Throws a RecordError if these drafts together would exceed the kind's count or size limit. */
-  checkRoom(kind: string, drafts: readonly SharedRecord[], budget: number): void {
+  checkCapacity(kind: string, drafts: readonly SharedRecord[], budget: number): void {
     let [addedCount, grownBytes] = [0, 0]
     // Deletions are always allowed, even if the kind is full, because they free up space.
     for (const record of drafts.filter(({ value }) => value !== undefined)) {
       const previous = this.entry(kind, record.key)
       if (previous?.phase !== 'live') addedCount += 1
-      grownBytes += byteLengthOf(recordText(record)) - (previous?.byteLength ?? 0)
+      grownBytes += estimateMemoryBytes(serializeCanonical(record)) - (previous?.byteLength ?? 0)
     }
     const isFull = addedCount > 0 && this.liveCount(kind) + addedCount > budget
     if (isFull || !this.makeRoom(kind, grownBytes)) {
@@ -233,17 +233,17 @@ export class RecordSet {
    * replicated again.
    */
   merge(records: Iterable<SharedRecord>, nowMs: number, isBounded = true): SharedRecord[] {
-    const taken: SharedRecord[] = []
-    for (const sent of records) {
-      const known = this.latest(sent.kind, sent.key)
-      if (known === undefined && isBounded && !this.hasRoomFor(sent.kind)) continue
-      const record = known === undefined ? sent : winnerOf(known, sent, nowMs)
-      if (record === known) continue
-      this.set(entryOf(record, nowMs))
-      this.took(record, known)
-      taken.push(record)
+    const stored: SharedRecord[] = []
+    for (const incoming of records) {
+      const existing = this.latest(incoming.kind, incoming.key)
+      if (existing === undefined && isBounded && !this.hasRoomFor(incoming.kind)) continue
+      const record = existing === undefined ? incoming : resolveConflict(existing, incoming, nowMs)
+      if (record === existing) continue
+      this.set(createEntry(record, nowMs))
+      this.onVersionStored(record, existing)
+      stored.push(record)
     }
-    return taken
+    return stored
   }
 
   /**
@@ -251,13 +251,13 @@ export class RecordSet {
    * scans the set only when a transition is due, so it is cheap to call often.
    */
   expire(nowMs: number): SharedRecord[] {
-    if (this.lastEndMs <= nowMs && nowMs < this.nextEndMs) return []
-    this.lastEndMs = Number.NEGATIVE_INFINITY
-    this.nextEndMs = Number.POSITIVE_INFINITY
+    if (this.lastTransitionMs <= nowMs && nowMs < this.nextTransitionMs) return []
+    this.lastTransitionMs = Number.NEGATIVE_INFINITY
+    this.nextTransitionMs = Number.POSITIVE_INFINITY
     const moved: Entry[] = []
     for (const entry of this.entries()) {
-      const phase = phaseOf(entry.record, nowMs)
-      if (phase === entry.phase) this.noteEnds(entry)
+      const phase = getPhase(entry.record, nowMs)
+      if (phase === entry.phase) this.trackTransitions(entry)
       else moved.push({ ...entry, phase })
     }
     for (const entry of moved) this.set(entry)
@@ -268,27 +268,29 @@ export class RecordSet {
    * Returns new versions that retain these tombstones for another 30 days, if their kinds have
    * room.
    */
-  renewals(records: readonly SharedRecord[], nowMs: number): SharedRecord[] {
+  renewTombstones(records: readonly SharedRecord[], nowMs: number): SharedRecord[] {
     const hasRoom = (kind: string) => (this.kinds.get(kind)?.byteLength ?? 0) < KIND_BYTES_MAX / 2
     return records
-      .filter((record) => record.value === undefined && isForgotten(record, nowMs))
-      .flatMap((record) => (hasRoom(record.kind) ? renewed(record, nowMs) : []))
+      .filter((record) => record.value === undefined && isPurgeable(record, nowMs))
+      .flatMap((record) => (hasRoom(record.kind) ? extendRetention(record, nowMs) : []))
   }
 
   /**
    * Extends the retention of a tombstone that arrives late. A node that has left in the meantime
    * still holds the record, and relies on the tombstone lasting 30 days from when it left.
    */
-  renewedIfLate(sent: SharedRecord, nowMs: number): SharedRecord {
-    const known = this.latest(sent.kind, sent.key)
-    const hadNoEnd = known !== undefined && known.keptUntilMs === undefined
-    const isLate = hadNoEnd && isForgotten(sent, nowMs + DELETIONS_KEPT_MS - LATE_MS)
-    return isLate ? renewed(sent, nowMs) : sent
+  renewIfLate(incoming: SharedRecord, nowMs: number): SharedRecord {
+    const existing = this.latest(incoming.kind, incoming.key)
+    const hadNoExpiry = existing !== undefined && existing.keptUntilMs === undefined
+    const isLate =
+      hadNoExpiry && isPurgeable(incoming, nowMs + TOMBSTONE_TTL_MS - LATE_TOMBSTONE_MS)
+    return isLate ? extendRetention(incoming, nowMs) : incoming
   }
 
   /** Removes the purgeable versions whose retention ended at or before `watermarkMs`. */
-  purge(certainMs: number): void {
-    for (const entry of this.forgotten) if (isForgotten(entry.record, certainMs)) this.remove(entry)
+  purge(watermarkMs: number): void {
+    for (const entry of this.purgeableEntries)
+      if (isPurgeable(entry.record, watermarkMs)) this.remove(entry)
   }
 
   /** Removes a record without leaving a tombstone, so a later merge can bring it back. */
@@ -299,17 +301,17 @@ export class RecordSet {
 
   /** The digest of the legacy kinds. It is equal on nodes that hold the same versions. */
   get digest(): string {
-    return this.digestOfAll(0, GROUP_BUCKETS)
+    return this.combineDigests(0, GROUP_BUCKETS)
   }
 
   /** The digest of the later kinds, or '' if the set has no such records. */
   get laterDigest(): string {
-    const digest = this.digestOfAll(GROUP_BUCKETS, BUCKETS)
+    const digest = this.combineDigests(GROUP_BUCKETS, BUCKETS)
     return digest === EMPTY_DIGEST ? '' : digest
   }
 
   bucketDigests(): string[] {
-    return Array.from(this.digests, digestText)
+    return Array.from(this.digests, formatDigest)
   }
 
   /**
@@ -318,27 +320,29 @@ export class RecordSet {
    * `after` is undefined, the caller is a 0.2.0 node that cannot resume within a bucket, so pages
    * end only at bucket boundaries. `peerNowMs` is the caller's current time.
    */
-  pageFor(
-    theirs: readonly unknown[],
+  getDiffPage(
+    peerDigests: readonly unknown[],
     firstBucket = 0,
     after?: string,
-    theirMs = Infinity,
+    peerNowMs = Infinity,
   ): RecordPage {
-    const own = this.bucketDigests()
-    const disputed = [...this.forgotten].filter(({ record }) => !isForgotten(record, theirMs))
+    const localDigests = this.bucketDigests()
+    const retainedByPeer = [...this.purgeableEntries].filter(
+      ({ record }) => !isPurgeable(record, peerNowMs),
+    )
     const records: SharedRecord[] = []
     let byteLength = 0
     // A 0.2.0 node has no buckets for the later kinds.
-    const endBucket = theirs.length === GROUP_BUCKETS ? GROUP_BUCKETS : BUCKETS
+    const endBucket = peerDigests.length === GROUP_BUCKETS ? GROUP_BUCKETS : BUCKETS
     for (let bucket = Math.max(0, firstBucket); bucket < endBucket; bucket++) {
-      const extra = disputed.filter((entry) => entry.bucket === bucket)
-      if (own[bucket] === theirs[bucket] && extra.length === 0) continue
+      const extra = retainedByPeer.filter((entry) => entry.bucket === bucket)
+      if (localDigests[bucket] === peerDigests[bucket] && extra.length === 0) continue
       if (byteLength >= PAGE_BYTES) return { records, nextBucket: bucket }
       const firstId = bucket === firstBucket ? (after ?? '') : ''
       const entries = [...(this.buckets[bucket] ?? []), ...extra].filter(({ id }) => id > firstId)
-      for (const { id, record, byteLength: more } of entries.sort(byId)) {
+      for (const { id, record, byteLength: entryBytes } of entries.sort(byId)) {
         records.push(record)
-        byteLength += more
+        byteLength += entryBytes
         if (after !== undefined && byteLength >= PAGE_BYTES) {
           return { records, nextBucket: bucket, after: id }
         }
@@ -361,7 +365,7 @@ export class RecordSet {
   private makeRoom(kind: string, grownBytes: number): boolean {
     const fits = () => (this.kinds.get(kind)?.byteLength ?? 0) + grownBytes <= KIND_BYTES_MAX
     if (grownBytes <= 0 || fits()) return true
-    for (const entry of this.forgotten) if (entry.record.kind === kind) this.remove(entry)
+    for (const entry of this.purgeableEntries) if (entry.record.kind === kind) this.remove(entry)
     return fits()
   }
 
@@ -373,7 +377,7 @@ export class RecordSet {
       const text = `the ${kind} has ${valueBytes} bytes, ${RECORD_BYTES_MAX} are allowed`
       throw new RecordError('too-large', text)
     }
-    this.checkRoom(kind, [record], budget)
+    this.checkCapacity(kind, [record], budget)
   }
 
   private set(entry: Entry): void {
@@ -383,9 +387,9 @@ export class RecordSet {
     const index = this.kinds.get(kind) ?? { entries: new Map(), byteLength: 0, liveCount: 0 }
     this.kinds.set(kind, index)
     index.entries.set(key, entry)
-    this.count(index, entry, 1)
-    this.noteEnds(entry)
-    this.placeOf(entry).add(entry)
+    this.updateTotals(index, entry, 1)
+    this.trackTransitions(entry)
+    this.getContainer(entry).add(entry)
     if (entry.bucket < GROUP_BUCKETS) this.highestCounter = Math.max(this.highestCounter, counter)
   }
 
@@ -394,75 +398,92 @@ export class RecordSet {
     const index = this.kinds.get(kind) as KindIndex
     index.entries.delete(key)
     if (index.entries.size === 0) this.kinds.delete(kind)
-    this.placeOf(entry).delete(entry)
-    this.count(index, entry, -1)
+    this.getContainer(entry).delete(entry)
+    this.updateTotals(index, entry, -1)
   }
 
-  private placeOf({ phase, bucket }: Entry): Set<Entry> {
-    return phase === 'purgeable' ? this.forgotten : (this.buckets[bucket] as Set<Entry>)
+  private getContainer({ phase, bucket }: Entry): Set<Entry> {
+    return phase === 'purgeable' ? this.purgeableEntries : (this.buckets[bucket] as Set<Entry>)
   }
 
-  private count(index: KindIndex, { byteLength, phase, bucket, hash }: Entry, sign: 1 | -1): void {
+  private updateTotals(
+    index: KindIndex,
+    { byteLength, phase, bucket, hash }: Entry,
+    sign: 1 | -1,
+  ): void {
     index.byteLength += sign * byteLength
     if (phase === 'live') index.liveCount += sign
     if (phase !== 'purgeable') this.digests[bucket] = (this.digests[bucket] as bigint) ^ hash
   }
 
-  private noteEnds({ record: { expiresAtMs, keptUntilMs }, phase }: Entry): void {
-    const beganMs = { live: undefined, inactive: expiresAtMs, purgeable: keptUntilMs }[phase]
-    const endMs = { live: expiresAtMs ?? keptUntilMs, inactive: keptUntilMs, purgeable: undefined }[
-      phase
-    ]
-    this.lastEndMs = Math.max(this.lastEndMs, beganMs ?? Number.NEGATIVE_INFINITY)
-    this.nextEndMs = Math.min(this.nextEndMs, endMs ?? Number.POSITIVE_INFINITY)
+  private trackTransitions({ record: { expiresAtMs, keptUntilMs }, phase }: Entry): void {
+    const phaseStartMs = { live: undefined, inactive: expiresAtMs, purgeable: keptUntilMs }[phase]
+    const phaseEndMs = {
+      live: expiresAtMs ?? keptUntilMs,
+      inactive: keptUntilMs,
+      purgeable: undefined,
+    }[phase]
+    this.lastTransitionMs = Math.max(
+      this.lastTransitionMs,
+      phaseStartMs ?? Number.NEGATIVE_INFINITY,
+    )
+    this.nextTransitionMs = Math.min(this.nextTransitionMs, phaseEndMs ?? Number.POSITIVE_INFINITY)
   }
 
-  private digestOfAll(firstBucket: number, endBucket: number): string {
+  private combineDigests(firstBucket: number, endBucket: number): string {
     const digests = this.digests.subarray(firstBucket, endBucket)
-    return digestText(digests.reduce((all, digest) => all ^ digest))
+    return formatDigest(digests.reduce((all, digest) => all ^ digest))
   }
 }
 
 /** The digest of an empty set. */
-export const EMPTY_DIGEST = digestText(0n)
+export const EMPTY_DIGEST = formatDigest(0n)
 
-function digestText(digest: bigint): string {
+function formatDigest(digest: bigint): string {
   return digest.toString(16).padStart(16, '0')
 }
 
-function entryOf(record: SharedRecord, nowMs: number): Entry {
-  const id = idOf(record)
-  const text = recordText(record)
-  const firstBucket = FIRST_KINDS.includes(record.kind) ? 0 : GROUP_BUCKETS
+function createEntry(record: SharedRecord, nowMs: number): Entry {
+  const id = formatRecordId(record)
+  const text = serializeCanonical(record)
+  const firstBucket = LEGACY_KINDS.includes(record.kind) ? 0 : GROUP_BUCKETS
   return {
     id,
     record,
-    byteLength: byteLengthOf(text),
-    bucket: firstBucket + (hashOf(id).readUInt8() % GROUP_BUCKETS),
-    hash: hashOf(text).readBigUInt64BE(),
-    phase: phaseOf(record, nowMs),
+    byteLength: estimateMemoryBytes(text),
+    bucket: firstBucket + (sha256(id).readUInt8() % GROUP_BUCKETS),
+    hash: sha256(text).readBigUInt64BE(),
+    phase: getPhase(record, nowMs),
   }
 }
 
-function phaseOf(record: SharedRecord, nowMs: number): Phase {
-  if (isForgotten(record, nowMs)) return 'purgeable'
-  return isInForce(record, nowMs) ? 'live' : 'inactive'
+function getPhase(record: SharedRecord, nowMs: number): Phase {
+  if (isPurgeable(record, nowMs)) return 'purgeable'
+  return isActive(record, nowMs) ? 'live' : 'inactive'
 }
 
-function winnerOf(known: SharedRecord, sent: SharedRecord, nowMs: number): SharedRecord {
-  const [winner, loser] = replaces(sent, known) ? [sent, known] : [known, sent]
-  return isForgotten(winner, nowMs) && !isForgotten(loser, nowMs) ? renewed(winner, nowMs) : winner
+function resolveConflict(
+  existing: SharedRecord,
+  incoming: SharedRecord,
+  nowMs: number,
+): SharedRecord {
+  const [winner, loser] = supersedes(incoming, existing)
+    ? [incoming, existing]
+    : [existing, incoming]
+  return isPurgeable(winner, nowMs) && !isPurgeable(loser, nowMs)
+    ? extendRetention(winner, nowMs)
+    : winner
 }
 
 /**
  * Returns the same version with a longer retention. It wins the tie-break on serialized form, but
  * loses to any later write.
  */
-function renewed(record: SharedRecord, nowMs: number): SharedRecord {
-  return { ...record, keptUntilMs: nowMs + DELETIONS_KEPT_MS }
+function extendRetention(record: SharedRecord, nowMs: number): SharedRecord {
+  return { ...record, keptUntilMs: nowMs + TOMBSTONE_TTL_MS }
 }
 
-function byteLengthOf(text: string): number {
+function estimateMemoryBytes(text: string): number {
   return Buffer.byteLength(text) + OVERHEAD_BYTES
 }
 
@@ -470,10 +491,10 @@ function byId(a: Entry, b: Entry): number {
   return a.id < b.id ? -1 : 1
 }
 
-function isInForce({ value, expiresAtMs }: SharedRecord, nowMs: number): boolean {
+function isActive({ value, expiresAtMs }: SharedRecord, nowMs: number): boolean {
   return value !== undefined && (expiresAtMs ?? Number.POSITIVE_INFINITY) > nowMs
 }
 
-function isForgotten({ keptUntilMs }: SharedRecord, nowMs: number): boolean {
+function isPurgeable({ keptUntilMs }: SharedRecord, nowMs: number): boolean {
   return keptUntilMs !== undefined && keptUntilMs <= nowMs
 }

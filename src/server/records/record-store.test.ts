@@ -180,11 +180,11 @@ test('RecordStore: a write that no node can persist rejects and is saved later',
   await rm(folder, { recursive: true })
   await expect(a.put(BLOCK, 'shop', {})).rejects.toMatchObject({ code: 'not-saved' })
   expect(keysOf(a, BLOCK)).toEqual(['shop'])
-  expect(a.readings()).toMatchObject({ unsaved: 1, failures: 1 })
+  expect(a.getStats()).toMatchObject({ unsaved: 1, failures: 1 })
   await mkdir(folder)
   passTime(2_000)
   await ticks(1)
-  await eventually(() => expect(a.readings().unsaved).toBe(0))
+  await eventually(() => expect(a.getStats().unsaved).toBe(0))
   expect(logger.entries.map(({ level }) => level)).toEqual(['error', 'info'])
   expect(keysOf(await new FakeCluster().start('a', { folder }), BLOCK)).toEqual(['shop'])
 })
@@ -218,15 +218,18 @@ test.each([
   [fileWith({ ...REVOCATION, value: {} }), `${MOVE_IT}: record 1 of 1 is damaged`],
   [fileWith({ ...REVOCATION, value: undefined }), `${MOVE_IT}: record 1 of 1 is damaged`],
   ['{"format":2}', 'has format 2, and this release reads format 1; run the release that wrote it'],
-])('RecordStore: fails to load invalid file %# and does not overwrite it', async (text, message) => {
-  const folder = await temporaryFolder()
-  const path = join(folder, 'records.json')
-  await writeFile(path, text)
-  const records = new FakeCluster().add('a', { folder })
-  await expect(records.load()).rejects.toThrow(`the state file ${path} ${message}`)
-  await records.close()
-  expect(await readFile(path, 'utf8')).toBe(text)
-})
+])(
+  'RecordStore: fails to load invalid file %# and does not overwrite it',
+  async (text, message) => {
+    const folder = await temporaryFolder()
+    const path = join(folder, 'records.json')
+    await writeFile(path, text)
+    const records = new FakeCluster().add('a', { folder })
+    await expect(records.load()).rejects.toThrow(`the state file ${path} ${message}`)
+    await records.close()
+    expect(await readFile(path, 'utf8')).toBe(text)
+  },
+)
 
 const tenant = (key: string, counter: number, more: object = { value: {} }) => ({
   kind: 'tenant',
@@ -321,22 +324,25 @@ test.each([
     'no peer before crashing',
     async (folder: string) => void (await new FakeCluster().start('b', { folder })),
   ],
-])('RecordStore: a long-absent node that meets %s does not resurrect deleted records', async (_, before) => {
-  const folder = await folderOf(LONG_MS, 'acme', 'gone')
-  await before(folder)
-  const cluster = new FakeCluster()
-  const a = await cluster.start('a', { folder: await folderOf(0, 'acme') })
-  cluster.cut('b')
-  const b = await cluster.start('b', { folder })
-  const worker = new FakeCluster().add('b')
-  worker.receive(b.all())
-  b.follow((records) => worker.receive(records))
-  await b.put(TENANT, 'since', {})
-  cluster.heal()
-  await a.catchUp('b')
-  await b.catchUp('a')
-  for (const node of [a, b, worker]) expect(keysOf(node)).toEqual(['acme', 'since'])
-})
+])(
+  'RecordStore: a long-absent node that meets %s does not resurrect deleted records',
+  async (_, before) => {
+    const folder = await folderOf(LONG_MS, 'acme', 'gone')
+    await before(folder)
+    const cluster = new FakeCluster()
+    const a = await cluster.start('a', { folder: await folderOf(0, 'acme') })
+    cluster.cut('b')
+    const b = await cluster.start('b', { folder })
+    const worker = new FakeCluster().add('b')
+    worker.receive(b.all())
+    b.subscribe((records) => worker.receive(records))
+    await b.put(TENANT, 'since', {})
+    cluster.heal()
+    await a.catchUp('b')
+    await b.catchUp('a')
+    for (const node of [a, b, worker]) expect(keysOf(node)).toEqual(['acme', 'since'])
+  },
+)
 
 test('RecordStore: a new node does not replicate deleted records back to a witness', async () => {
   const cluster = new FakeCluster()

@@ -1,28 +1,33 @@
 import { DAY_MS } from '../../std/duration.ts'
-import { shaped } from '../../std/shape.ts'
+import { shapeValidator } from '../../std/shape.ts'
 import type { CallHandler } from '../rpc/call.ts'
 import type { Database } from '../database/database.ts'
 import type { Fault } from '../problems/problem-list.ts'
-import { asStored } from './as-stored.ts'
+import { toStoredRecord } from './stored-record.ts'
 import { type ClusterTime, ClusterClock } from './cluster-clock.ts'
 import { DatabaseBackend } from './database-backend.ts'
 import { EmbeddedBackend } from './embedded-backend.ts'
-import type { Majority } from './majority.ts'
-import type { Exclusion, WrittenRecords, RecordBackend, Written } from './record-backend.ts'
+import type { Consensus } from './consensus.ts'
+import type {
+  Exclusion,
+  WriteResultWithRecords,
+  RecordBackend,
+  WriteResult,
+} from './record-backend.ts'
 import {
   type LiveRecord,
   type RecordHandler,
   type RecordKind,
-  type Replacement,
+  type RecordUpdate,
   defineRecordKind,
   recordHandler,
 } from './record-kind.ts'
 import type { RecordStorage } from './record-saver.ts'
 import { RecordError } from './record-set.ts'
-import { type SharingOptions, RecordSharing } from './record-sharing.ts'
+import { type ReplicationOptions, RecordReplicator } from './record-replicator.ts'
 import { RecordTable } from './record-table.ts'
 import type { RecordParser, SharedRecord } from './record.ts'
-import { type Follower, Replica } from './replica.ts'
+import { type RecordSubscriber, Replica } from './replica.ts'
 import { type RestorePlan, planRestore } from './restore-plan.ts'
 
 /** How often the store expires records, compares digests and checks for pending saves. */
@@ -30,16 +35,16 @@ const TICK_MS = 250
 
 const DELETIONS_PER_WRITE = 1_000
 
-const UNSHARED = 'nodes share this only if all of them have the same cluster.secret'
+const NO_SECRET_MESSAGE = 'nodes share this only if all of them have the same cluster.secret'
 
 /** The record kind for leases: the holder, and the expiry time according to the backend's clock. */
 const LEASE = defineRecordKind<{ readonly holder: string; readonly untilMs: number }>({
   name: 'lease',
-  parse: shaped({ holder: 'text', untilMs: 'integer' }),
+  parse: shapeValidator({ holder: 'text', untilMs: 'integer' }),
   budget: 100_000,
 })
 
-export interface RecordStoreOptions extends SharingOptions {
+export interface RecordStoreOptions extends ReplicationOptions {
   /** Whether this node has a `cluster.secret`. Without one, records are not replicated. */
   readonly isShared: boolean
   /** Whether this node is configured to join other nodes. */
@@ -67,7 +72,7 @@ export interface RecordStoreOptions extends SharingOptions {
 export class RecordStore {
   private readonly options: RecordStoreOptions
   private readonly replica: Replica
-  private readonly sharing: RecordSharing
+  private readonly replicator: RecordReplicator
   private readonly backend: RecordBackend
   private readonly database: DatabaseBackend | undefined
   private readonly clock: ClusterClock
@@ -81,47 +86,47 @@ export class RecordStore {
       clock: this.clock,
       changed: (records) => {
         this.advertise()
-        this.database?.changed(records)
+        this.database?.markUnconfirmed(records)
       },
     })
     this.replica = replica
-    this.sharing = new RecordSharing(options, replica)
-    const parts = { ...options, replica, sharing: this.sharing }
+    this.replicator = new RecordReplicator(options, replica)
+    const parts = { ...options, replica, replicator: this.replicator }
     const table = options.database && new RecordTable(options.database)
     this.database = table && new DatabaseBackend({ ...parts, table })
     const hasDisk = options.storage !== undefined
-    const nowMs = () => (this.clock.isFarOff ? replica.history.nowMs : this.nowMs)
+    const nowMs = () => (this.clock.isSeverelySkewed ? replica.history.nowMs : this.nowMs)
     this.backend = this.database ?? new EmbeddedBackend({ ...parts, hasDisk, nowMs })
-    this.declare(LEASE)
+    this.registerKinds(LEASE)
   }
 
   /** The RPC handlers that the store serves to peers. */
   get handlers(): readonly CallHandler[] {
-    return [this.clock.handler, ...this.sharing.handlers, ...this.backend.handlers]
+    return [this.clock.handler, ...this.replicator.handlers, ...this.backend.handlers]
   }
 
   /**
    * The consensus module. Undefined with a database, which arbitrates conditional writes itself.
    */
-  get majority(): Majority | undefined {
-    return this.backend instanceof EmbeddedBackend ? this.backend.majority : undefined
+  get consensus(): Consensus | undefined {
+    return this.backend instanceof EmbeddedBackend ? this.backend.consensus : undefined
   }
 
   /** Whether a starting node must fetch its records from peers, because no database has them. */
   get needsPeers(): boolean {
-    return this.options.isShared && this.database?.isFilled !== true
+    return this.options.isShared && this.database?.isPopulated !== true
   }
 
   /**
    * Data that expired before this time is safe to purge, even if the clock is wrong (see
    * history.ts).
    */
-  get certainMs(): number {
-    return this.replica.history.certainMs
+  get gcWatermarkMs(): number {
+    return this.replica.history.gcWatermarkMs
   }
 
   /** Returns the cluster's estimate of the time, for writes that must not trust the local clock. */
-  async time(): Promise<ClusterTime> {
+  async getClusterTime(): Promise<ClusterTime> {
     return this.clock.check()
   }
 
@@ -129,13 +134,13 @@ export class RecordStore {
    * Returns the lower bound of the cluster time. Rejects with a RecordError if the local clock is
    * badly skewed.
    */
-  async trustedMs(): Promise<number> {
-    if (this.clock.isFarOff) await this.clock.confirmOrRefuse()
-    return (await this.time()).earliestMs
+  async getTrustedTimeMs(): Promise<number> {
+    if (this.clock.isSeverelySkewed) await this.clock.rejectIfSkewed()
+    return (await this.getClusterTime()).earliestMs
   }
 
   /** Registers kinds that need no change handler. Call this before `load`. */
-  declare(...kinds: readonly RecordKind<object>[]): void {
+  registerKinds(...kinds: readonly RecordKind<object>[]): void {
     this.handle(...kinds.map((kind) => recordHandler(kind, () => {})))
   }
 
@@ -167,13 +172,13 @@ export class RecordStore {
    * Returns when a record was deleted, in cluster time. Undefined once its tombstone is purged
    * after 30 days.
    */
-  deletedMs({ name }: RecordKind<object>, key: string): number | undefined {
+  getDeletedAtMs({ name }: RecordKind<object>, key: string): number | undefined {
     const latest = this.replica.set.latest(name, key)
     return latest?.value === undefined ? latest?.counter : undefined
   }
 
   /** Like `get`, but also works for kinds that this node does not know. */
-  inForce({ kind, key }: Pick<SharedRecord, 'kind' | 'key'>): SharedRecord | undefined {
+  getActive({ kind, key }: Pick<SharedRecord, 'kind' | 'key'>): SharedRecord | undefined {
     return this.replica.set.get(kind, key, this.nowMs)
   }
 
@@ -187,8 +192,8 @@ export class RecordStore {
   }
 
   /** Calls `subscriber` with each new version of a record, including tombstones. */
-  follow(follower: Follower): void {
-    this.replica.follow(follower)
+  subscribe(subscriber: RecordSubscriber): void {
+    this.replica.subscribe(subscriber)
   }
 
   /**
@@ -214,7 +219,7 @@ export class RecordStore {
     key: string,
     value: Value,
     expiresAtMs?: number,
-  ): Promise<Written> {
+  ): Promise<WriteResult> {
     return this.putAll(kind, [[key, { value, expiresAtMs }]])
   }
 
@@ -224,23 +229,24 @@ export class RecordStore {
    */
   async putAll<Value extends object>(
     kind: RecordKind<Value>,
-    changes: readonly (readonly [key: string, Replacement<Value>])[],
-  ): Promise<Written> {
-    this.checkSharing()
-    const { takesAccessAway = false } = kind
-    const isTimed = takesAccessAway || changes.some(([, change]) => hasEnd(change))
-    if (isTimed && !takesAccessAway && this.clock.isFarOff) await this.clock.confirmOrRefuse()
-    const { records: _, ...written } = await this.backend.write(() => {
+    changes: readonly (readonly [key: string, RecordUpdate<Value>])[],
+  ): Promise<WriteResult> {
+    this.requireReplication()
+    const { revokesAccess = false } = kind
+    const isTimeDependent = revokesAccess || changes.some(([, change]) => hasExpiry(change))
+    if (isTimeDependent && !revokesAccess && this.clock.isSeverelySkewed)
+      await this.clock.rejectIfSkewed()
+    const { records: _, ...result } = await this.backend.write(() => {
       const batch = Array.from(new Map(changes), ([key, change]) =>
         this.replica.draft(kind, key, change),
       )
-      this.replica.set.checkRoom(kind.name, batch, kind.budget)
+      this.replica.set.checkCapacity(kind.name, batch, kind.budget)
       return batch
     })
-    return { ...written, ...(isTimed && this.clock.doubt) }
+    return { ...result, ...(isTimeDependent && this.clock.skewWarnings) }
   }
 
-  async delete(kind: RecordKind<object>, key: string): Promise<Written> {
+  async delete(kind: RecordKind<object>, key: string): Promise<WriteResult> {
     return this.putAll(kind, [[key, {}]])
   }
 
@@ -248,19 +254,19 @@ export class RecordStore {
    * Deletes the records that a tenant owns (see `RecordKind.getTenantId`). Resolves with the result
    * of the last write, or undefined if there was nothing to delete. Rejects like `put`.
    */
-  async deleteOfTenant(tenantId: string): Promise<Written | undefined> {
-    let written: Written | undefined
+  async deleteTenantRecords(tenantId: string): Promise<WriteResult | undefined> {
+    let result: WriteResult | undefined
     for (const { kind } of this.replica.kinds.values()) {
-      if (kind.tenantOf === undefined) continue
+      if (kind.getTenantId === undefined) continue
       const owned = this.list(kind).filter(({ key, value }) => {
-        return kind.tenantOf?.(key, value) === tenantId
+        return kind.getTenantId?.(key, value) === tenantId
       })
       while (owned.length > 0) {
         const deletions = owned.splice(0, DELETIONS_PER_WRITE).map(({ key }) => [key, {}] as const)
-        written = await this.putAll(kind, deletions)
+        result = await this.putAll(kind, deletions)
       }
     }
-    return written
+    return result
   }
 
   /**
@@ -274,9 +280,9 @@ export class RecordStore {
   async compareAndSet<Value extends object>(
     kind: RecordKind<Value>,
     key: string,
-    replace: (value: Value | undefined, nowMs: number) => Replacement<Value> | undefined,
+    replace: (value: Value | undefined, nowMs: number) => RecordUpdate<Value> | undefined,
     exclusion: Exclusion = 'exact',
-  ): Promise<Written | undefined> {
+  ): Promise<WriteResult | undefined> {
     const { value, nowMs, swap } = await this.readForSwap(kind, key, exclusion)
     const change = replace(value, nowMs)
     return change && swap(change)
@@ -291,14 +297,14 @@ export class RecordStore {
     key: string,
     exclusion: Exclusion = 'exact',
   ) {
-    this.checkSharing()
+    this.requireReplication()
     const nowMs = await this.backend.refresh({ kind: kind.name, key }, exclusion)
-    const seen = this.replica.set.latest(kind.name, key)
+    const expected = this.replica.set.latest(kind.name, key)
     const value = this.replica.set.get(kind.name, key, nowMs)?.value as Value | undefined
-    const swap = async (change: Replacement<Value>) => {
-      const isTimed = hasEnd(change) && kind.takesAccessAway !== true
-      if (isTimed && this.clock.isFarOff) await this.clock.confirmOrRefuse()
-      return this.backend.swap(this.replica.draft(kind, key, change), seen, exclusion)
+    const swap = async (change: RecordUpdate<Value>) => {
+      const isTimeDependent = hasExpiry(change) && kind.revokesAccess !== true
+      if (isTimeDependent && this.clock.isSeverelySkewed) await this.clock.rejectIfSkewed()
+      return this.backend.compareAndSwap(this.replica.draft(kind, key, change), expected, exclusion)
     }
     return { value, nowMs, swap }
   }
@@ -314,11 +320,12 @@ export class RecordStore {
    * one, each side of a partition can grant it, so the guarded work must tolerate running twice.
    */
   async lease(name: string, holder: string, durationMs: number): Promise<boolean> {
-    const written = await this.compareAndSet(
+    const result = await this.compareAndSet(
       LEASE,
       name,
-      (held, nowMs) => {
-        if (held !== undefined && held.holder !== holder && held.untilMs > nowMs) return undefined
+      (current, nowMs) => {
+        if (current !== undefined && current.holder !== holder && current.untilMs > nowMs)
+          return undefined
         const untilMs = nowMs + Math.ceil(durationMs)
         // Each node expires records by its own clock. The extra day keeps a node with a fast clock
         // from expiring the lease early.
@@ -326,32 +333,32 @@ export class RecordStore {
       },
       'best-effort',
     )
-    return written !== undefined
+    return result !== undefined
   }
 
   /** Restores records from a backup (see restore-plan.ts). Resolves and rejects like `put`. */
   async restore(
     backup: readonly SharedRecord[],
     overwrites: boolean,
-  ): Promise<WrittenRecords & Pick<RestorePlan, 'skipped'>> {
-    this.checkSharing()
+  ): Promise<WriteResultWithRecords & Pick<RestorePlan, 'skipped'>> {
+    this.requireReplication()
     // With a fast clock, the restore would skip valid records as expired.
-    if (this.clock.isFarOff) await this.clock.confirmOrRefuse()
+    if (this.clock.isSeverelySkewed) await this.clock.rejectIfSkewed()
     // Require a quorum, because overwriting can undo deletions.
     if (overwrites) await this.readForSwap(LEASE, 'restore')
     const { set, kinds } = this.replica
-    const budgetOf = (kind: string) => kinds.get(kind)?.kind.budget ?? Number.POSITIVE_INFINITY
+    const getLimit = (kind: string) => kinds.get(kind)?.kind.budget ?? Number.POSITIVE_INFINITY
     // Report the skip counts from the first plan. If the backend retries, later plans count the
     // records already written as unchanged.
-    let first: RestorePlan | undefined
-    const kept = await this.backend.write(() => {
-      const target = { set, nodeId: this.options.nodeId, nowMs: this.nowMs, budgetOf }
+    let firstPlan: RestorePlan | undefined
+    const result = await this.backend.write(() => {
+      const target = { set, nodeId: this.options.nodeId, nowMs: this.nowMs, getLimit }
       this.replica.expire()
       const plan = planRestore(backup, overwrites, target)
-      first ??= plan
-      return plan.records.map((record) => asStored(record, this.parse))
+      firstPlan ??= plan
+      return plan.records.map((record) => toStoredRecord(record, this.parse))
     })
-    return { ...kept, skipped: (first as RestorePlan).skipped }
+    return { ...result, skipped: (firstPlan as RestorePlan).skipped }
   }
 
   /**
@@ -372,7 +379,7 @@ export class RecordStore {
 
   /** Pulls and merges all of a peer's current records. Rejects if the pull fails. */
   async catchUp(nodeId: string): Promise<void> {
-    await this.sharing.pull(nodeId)
+    await this.replicator.pull(nodeId)
   }
 
   /**
@@ -380,28 +387,28 @@ export class RecordStore {
    * but has not been able to read it yet, this waits indefinitely until the records arrive from
    * either the database or a serving node.
    */
-  async settle(): Promise<void> {
+  async finishStartup(): Promise<void> {
     const { options } = this
-    for (let tries = 0; this.database?.hasRead === false && this.state === 'running'; tries++) {
-      if (await this.pullFromSettled()) break
-      if (tries === 0) options.logger.warn('waiting for the database, or for a node that serves')
+    for (let attempt = 0; this.database?.hasRead === false && this.state === 'running'; attempt++) {
+      if (await this.pullFromReadyPeer()) break
+      if (attempt === 0) options.logger.warn('waiting for the database, or for a node that serves')
       await options.timers.wait(TICK_MS)
     }
-    this.replica.isSettled = true
+    this.replica.hasFinishedStartup = true
     await this.database?.beginUploading()
   }
 
   /** Flushes the records to peers and the database one last time, and saves a snapshot. */
   async close(): Promise<void> {
-    if (this.isSharing) await this.sharing.handOver()
+    if (this.isReplicating) await this.replicator.handOver()
     this.state = 'closed'
-    await this.majority?.voter.close()
+    await this.consensus?.voter.close()
     await this.database?.close()
-    await this.replica.saver?.saveAll()
+    await this.replica.saver?.saveSnapshot()
   }
 
   /** Returns the record counts, limits and storage health, for metrics. */
-  readings(): RecordReadings {
+  getStats(): RecordStats {
     const kinds = Array.from(this.replica.kinds.values(), ({ kind: { name, budget } }) => {
       return { kind: name, budget, count: this.replica.set.liveCount(name) }
     })
@@ -424,7 +431,7 @@ export class RecordStore {
     return this.options.timers.dateMs()
   }
 
-  private get isSharing(): boolean {
+  private get isReplicating(): boolean {
     return this.options.isShared && this.state === 'running'
   }
 
@@ -435,39 +442,39 @@ export class RecordStore {
       this.clock.tick()
       this.replica.tick()
       this.advertise()
-      if (this.isSharing) this.sharing.tick()
+      if (this.isReplicating) this.replicator.tick()
     }
   }
 
   /**
    * Pulls from serving peers until one has finished starting. Resolves with whether there was one.
    */
-  private async pullFromSettled(): Promise<boolean> {
-    const { sharing } = this
-    for (const { id, proxyAddress } of this.isSharing ? sharing.peers() : []) {
-      if (proxyAddress !== '' && (await sharing.pull(id).catch(() => false))) return true
+  private async pullFromReadyPeer(): Promise<boolean> {
+    const { replicator } = this
+    for (const { id, proxyAddress } of this.isReplicating ? replicator.peers() : []) {
+      if (proxyAddress !== '' && (await replicator.pull(id).catch(() => false))) return true
     }
     return false
   }
 
   /** Rejects writes in a cluster without a secret, where they would never reach the other nodes. */
-  private checkSharing(): void {
+  private requireReplication(): void {
     const { isShared, joins } = this.options
-    if (!isShared && (joins || this.sharing.peers().length > 0)) {
-      throw new RecordError('needs-secret', UNSHARED)
+    if (!isShared && (joins || this.replicator.peers().length > 0)) {
+      throw new RecordError('needs-secret', NO_SECRET_MESSAGE)
     }
   }
 
   private advertise(): void {
-    if (this.isSharing) this.sharing.advertise()
+    if (this.isReplicating) this.replicator.advertise()
   }
 }
 
-function hasEnd({ expiresAtMs }: Replacement<object>): boolean {
+function hasExpiry({ expiresAtMs }: RecordUpdate<object>): boolean {
   return expiresAtMs !== undefined
 }
 
-interface RecordReadings {
+interface RecordStats {
   readonly kinds: readonly {
     readonly kind: string
     readonly count: number

@@ -1,8 +1,8 @@
-import { jsonOf } from '../../std/shape.ts'
+import { tryParseJson } from '../../std/shape.ts'
 import { DatabaseError } from '../database/database-health.ts'
 import type { Database } from '../database/database.ts'
-import { HEAD_IS_SOUND, LOCKS_IN_ORDER } from '../database/table-schema.ts'
-import { type RecordParser, type SharedRecord, hashOf } from './record.ts'
+import { HEAD_IS_VALID, LOCKS_IN_ORDER } from '../database/table-schema.ts'
+import { type RecordParser, type SharedRecord, sha256 } from './record.ts'
 
 /** The maximum number of rows read or uploaded per statement. */
 export const ROWS_MAX = 500
@@ -42,10 +42,10 @@ const LINEAGE = `concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), 
 const NOW_MS = '(extract(epoch FROM now()) * 1000)::bigint'
 
 /** Reads the rows after revision $1. The left join returns one row even if nothing has changed. */
-const CHANGES = `
+const CHANGES_QUERY = `
   WITH ${LOCKS_IN_ORDER}
   SELECT ${LINEAGE} AS lineage, head.revision AS head, since_ms, ${NOW_MS} AS now_ms,
-         ${HEAD_IS_SOUND} AS is_sound, changed.revision, changed.record
+         ${HEAD_IS_VALID} AS is_sound, changed.revision, changed.record
   FROM piko_head head LEFT JOIN (
     SELECT revision, record FROM piko_records WHERE revision > $1 ORDER BY revision LIMIT $2
   ) changed ON true
@@ -56,7 +56,7 @@ const CHANGES = `
  * invalid. Each writer locks the single `piko_head` row to allocate revisions, so revisions commit
  * in ascending order and a reader's cursor never skips one.
  */
-const PUT = `
+const PUT_QUERY = `
   WITH ${LOCKS_IN_ORDER}, moved AS (
     UPDATE piko_head head SET revision = revision + cardinality($3::bytea[])
     WHERE ${LINEAGE} = $1 AND revision >= $2
@@ -96,30 +96,30 @@ export class RecordTable {
    * Set from when corruption is detected until it is repaired. The repair may lose rows, so it
    * resets the cursor.
    */
-  private wasDamaged = false
+  private wasCorrupt = false
 
   constructor(database: Database) {
     this.database = database
   }
 
-  get place(): string {
-    return this.database.place
+  get location(): string {
+    return this.database.location
   }
 
   /**
    * Reads the next batch of changes after a cursor. Rejects if a row is corrupt, rather than
    * skipping what might be a revocation.
    */
-  async changes(after: Cursor, parse: RecordParser): Promise<Changes> {
+  async readChanges(after: Cursor, parse: RecordParser): Promise<Changes> {
     const { rows, last } = await this.read(after)
     const { lineage } = last
     const nowMs = Number(last.now_ms)
     const sinceMs = Number(last.since_ms ?? Number.POSITIVE_INFINITY)
     const isValid = lineage === after.lineage && Number(last.head) >= after.revision
     const records = (isValid ? rows : []).flatMap(({ record, revision }) => {
-      const parsed = record === null ? [] : parse(jsonOf(record))
+      const parsed = record === null ? [] : parse(tryParseJson(record))
       if (parsed !== undefined) return parsed
-      this.wasDamaged = true
+      this.wasCorrupt = true
       throw new DatabaseError(
         'damaged',
         `the row of piko_records with revision ${revision} is damaged`,
@@ -127,9 +127,9 @@ export class RecordTable {
           'record writes it back',
       )
     })
-    if (!isValid || this.wasDamaged) {
-      await this.database.inspect()
-      this.wasDamaged = false
+    if (!isValid || this.wasCorrupt) {
+      await this.database.ensureTables()
+      this.wasCorrupt = false
       return { records: [], cursor: { lineage, revision: 0, sinceMs }, isReset: true, nowMs }
     }
     const revision = Number(last.revision ?? after.revision)
@@ -144,28 +144,28 @@ export class RecordTable {
   /**
    * Writes the records whose rows are unchanged since the cursor, and returns the records written.
    */
-  async put(records: readonly SharedRecord[], at: Cursor): Promise<readonly SharedRecord[]> {
+  async put(records: readonly SharedRecord[], cursor: Cursor): Promise<readonly SharedRecord[]> {
     if (records.length === 0) return []
     // The row ID is a hash, because a key may be too long for an index or contain a NUL, which
     // `text` cannot store.
-    const ids = records.map(({ kind, key }) => hashOf(JSON.stringify([kind, key])))
-    const rows = await this.database.query<{ readonly id: string }>(PUT, [
-      at.lineage,
-      at.revision,
+    const ids = records.map(({ kind, key }) => sha256(JSON.stringify([kind, key])))
+    const rows = await this.database.query<{ readonly id: string }>(PUT_QUERY, [
+      cursor.lineage,
+      cursor.revision,
       ids,
       records.map(({ kind }) => kind),
       records.map(({ keptUntilMs }) => keptUntilMs ?? null),
       records.map((record) => JSON.stringify(record)),
     ])
-    const taken = new Set(rows.map(({ id }) => id))
-    return records.filter((_, index) => taken.has((ids[index] as Buffer).toString('hex')))
+    const writtenIds = new Set(rows.map(({ id }) => id))
+    return records.filter((_, index) => writtenIds.has((ids[index] as Buffer).toString('hex')))
   }
 
   /** Records that the table holds all records of a node whose history starts at `sinceMs`. */
-  async filledSince(sinceMs: number, at: Cursor): Promise<void> {
+  async markPopulatedSince(sinceMs: number, cursor: Cursor): Promise<void> {
     await this.database.query(
       `UPDATE piko_head head SET since_ms = least(since_ms, $2) WHERE ${LINEAGE} = $1`,
-      [at.lineage, sinceMs],
+      [cursor.lineage, sinceMs],
     )
   }
 
@@ -173,21 +173,21 @@ export class RecordTable {
    * Deletes the rows whose `keptUntilMs` is before both `watermarkMs` and the database's current
    * time.
    */
-  async purge(certainMs: number): Promise<void> {
+  async purge(watermarkMs: number): Promise<void> {
     await this.database.query(
       `DELETE FROM piko_records WHERE kept_until_ms < least($1, ${NOW_MS})`,
-      [certainMs],
+      [watermarkMs],
     )
   }
 
   /** Reads the rows after a cursor. If `piko_head` is corrupt, repairs it and retries once. */
   private async read(after: Cursor): Promise<{ rows: readonly ChangedRow[]; last: ChangedRow }> {
-    for (let tries = 0; tries < 2; tries++) {
-      const rows = await this.database.query<ChangedRow>(CHANGES, [after.revision, ROWS_MAX])
+    for (let attempt = 0; attempt < 2; attempt++) {
+      const rows = await this.database.query<ChangedRow>(CHANGES_QUERY, [after.revision, ROWS_MAX])
       const last = rows.at(-1)
       if (last?.is_sound === true) return { rows, last }
-      this.wasDamaged = true
-      await this.database.inspect()
+      this.wasCorrupt = true
+      await this.database.ensureTables()
     }
     throw new DatabaseError(
       'damaged',

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { isObject, shaped } from '../../std/shape.ts'
+import { isObject, shapeValidator } from '../../std/shape.ts'
 import type { RecordKind } from './record-kind.ts'
 
 /**
@@ -7,7 +7,7 @@ import type { RecordKind } from './record-kind.ts'
  * digest under the `records` gossip key covers only the legacy kinds, because a 0.2.0 node drops
  * any other kind and could never match a digest that included one.
  */
-export const FIRST_KINDS: readonly string[] = ['tenant', 'block', 'revocation', 'share', 'capture']
+export const LEGACY_KINDS: readonly string[] = ['tenant', 'block', 'revocation', 'share', 'capture']
 
 export type RecordValue = Readonly<Record<string, unknown>>
 
@@ -36,12 +36,12 @@ export interface SharedRecord {
 }
 
 const KEY_CHARACTERS_MAX = 512
-const KIND = /^[!-~]{1,64}$/
+const KIND_PATTERN = /^[!-~]{1,64}$/
 
 export type RecordId = Pick<SharedRecord, 'kind' | 'key'>
 
 /** Returns a map key that is the same for all versions of a record. */
-export function idOf({ kind, key }: RecordId): string {
+export function formatRecordId({ kind, key }: RecordId): string {
   return `${kind}\n${key}`
 }
 
@@ -51,7 +51,7 @@ export type RecordParser = (parsed: unknown) => SharedRecord | undefined
 /**
  * Returns the canonical serialization used for digests and sizes. It is identical on every node.
  */
-export function recordText(record: SharedRecord): string {
+export function serializeCanonical(record: SharedRecord): string {
   const { kind, key, counter, nodeId, value, expiresAtMs, keptUntilMs } = record
   const fields = [kind, key, counter, nodeId, value, expiresAtMs, keptUntilMs]
   return JSON.stringify(fields.map((field) => field ?? null))
@@ -61,23 +61,23 @@ export function recordText(record: SharedRecord): string {
  * Whether `version` wins over `other`. This is a total order: of two different versions, exactly
  * one wins.
  */
-export function replaces(one: SharedRecord, other: SharedRecord): boolean {
-  if (one.counter !== other.counter) return one.counter > other.counter
-  if (one.nodeId !== other.nodeId) return one.nodeId > other.nodeId
-  return recordText(one) > recordText(other)
+export function supersedes(version: SharedRecord, other: SharedRecord): boolean {
+  if (version.counter !== other.counter) return version.counter > other.counter
+  if (version.nodeId !== other.nodeId) return version.nodeId > other.nodeId
+  return serializeCanonical(version) > serializeCanonical(other)
 }
 
 /** Like `supersedes`, but treats a missing version as older than any other. */
 export function isNewerThan(
-  one: SharedRecord | undefined,
+  version: SharedRecord | undefined,
   other: SharedRecord | undefined,
 ): boolean {
-  return one !== undefined && (other === undefined || replaces(one, other))
+  return version !== undefined && (other === undefined || supersedes(version, other))
 }
 
-type KindOf = (name: string) => RecordKind<object> | undefined
+type KindLookup = (name: string) => RecordKind<object> | undefined
 
-const parseShape = shaped({
+const parseShape = shapeValidator({
   kind: 'text',
   key: 'text',
   counter: 'integer',
@@ -97,40 +97,44 @@ const parseShape = shaped({
  */
 export function parseRecord(
   parsed: unknown,
-  kindOf: KindOf = () => undefined,
+  findKind: KindLookup = () => undefined,
 ): SharedRecord | undefined {
-  const exact = parseExactly(parsed, kindOf)
+  const exact = parseStrict(parsed, findKind)
   if (exact !== undefined || !isObject(parsed)) return exact
   const { kind, value } = parsed
-  const needsRounding = isObject(value) && typeof kind === 'string' && !fits(kindOf(kind), value)
-  const whole = { ...withWholeTimes(parsed), value: needsRounding ? withWholeTimes(value) : value }
-  const rounded = parseExactly(whole, kindOf)
-  if (rounded === undefined || replaces(rounded, parsed as never)) return rounded
+  const needsRounding =
+    isObject(value) && typeof kind === 'string' && !isValidValue(findKind(kind), value)
+  const normalized = {
+    ...roundTimestamps(parsed),
+    value: needsRounding ? roundTimestamps(value) : value,
+  }
+  const rounded = parseStrict(normalized, findKind)
+  if (rounded === undefined || supersedes(rounded, parsed as never)) return rounded
   return { ...rounded, nodeId: `${rounded.nodeId}+` }
 }
 
-function parseExactly(parsed: unknown, kindOf: KindOf): SharedRecord | undefined {
+function parseStrict(parsed: unknown, findKind: KindLookup): SharedRecord | undefined {
   const record = parseShape(parsed)
   if (record === undefined) return undefined
   const { kind, key, counter, nodeId, value, expiresAtMs, keptUntilMs } = record
   // A tombstone always has `keptUntilMs`, so a record with neither that nor a value is corrupt.
-  if (!KIND.test(kind) || !isRecordKey(key) || (value ?? keptUntilMs) === undefined)
+  if (!KIND_PATTERN.test(kind) || !isRecordKey(key) || (value ?? keptUntilMs) === undefined)
     return undefined
-  if (value !== undefined && !fits(kindOf(kind), value)) return undefined
+  if (value !== undefined && !isValidValue(findKind(kind), value)) return undefined
   return { kind, key, counter, nodeId, value, expiresAtMs, keptUntilMs }
 }
 
-function fits(kind: RecordKind<object> | undefined, value: RecordValue): boolean {
+function isValidValue(kind: RecordKind<object> | undefined, value: RecordValue): boolean {
   return kind === undefined || kind.parse(value) !== undefined
 }
 
 /**
  * Rounds up numeric properties whose names end in `Ms`, and clamps them to the safe integer range.
  */
-function withWholeTimes(members: RecordValue): RecordValue {
-  const entries = Object.entries(members).map(([name, member]) => {
-    if (!name.endsWith('Ms') || typeof member !== 'number') return [name, member]
-    return [name, Math.min(Math.ceil(member), Number.MAX_SAFE_INTEGER)]
+function roundTimestamps(fields: RecordValue): RecordValue {
+  const entries = Object.entries(fields).map(([name, field]) => {
+    if (!name.endsWith('Ms') || typeof field !== 'number') return [name, field]
+    return [name, Math.min(Math.ceil(field), Number.MAX_SAFE_INTEGER)]
   })
   return Object.fromEntries(entries) as RecordValue
 }
@@ -139,6 +143,6 @@ export function isRecordKey(key: unknown): key is string {
   return typeof key === 'string' && key !== '' && key.length <= KEY_CHARACTERS_MAX
 }
 
-export function hashOf(text: string): Buffer {
+export function sha256(text: string): Buffer {
   return createHash('sha256').update(text).digest()
 }

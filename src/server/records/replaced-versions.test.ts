@@ -1,20 +1,28 @@
 import { expect, test } from 'vitest'
-import { allUntil, covers, joined, parseReplaced } from './replaced-versions.ts'
+import {
+  coverAllUpTo,
+  coversVersion,
+  mergeReplacedVersions,
+  parseReplaced,
+} from './replaced-versions.ts'
 
 const of = (nodeId, counter) => ({ floor: 0, writers: [{ nodeId, counter }] })
 
 test('ReplacedVersions: tracks a separate bound for each writer', () => {
-  const both = [of('a', 7), of('b', 3), of('a', 5)].reduce(joined)
-  const covered = (nodeId) => [3, 7, 8].filter((counter) => covers(both, { nodeId, counter }))
+  const both = [of('a', 7), of('b', 3), of('a', 5)].reduce(mergeReplacedVersions)
+  const covered = (nodeId) =>
+    [3, 7, 8].filter((counter) => coversVersion(both, { nodeId, counter }))
   expect(['a', 'b', 'c'].map(covered)).toEqual([[3, 7], [3], []])
   expect(parseReplaced(JSON.parse(JSON.stringify(both)))).toEqual(both)
 })
 
 test('ReplacedVersions: stays bounded in size and still covers the writers that it evicts', () => {
   const versions = Array.from({ length: 100 }, (_, i) => ({ nodeId: `n${i}`, counter: i + 1 }))
-  const all = versions.map(({ nodeId, counter }) => of(nodeId, counter)).reduce(joined, allUntil(0))
+  const all = versions
+    .map(({ nodeId, counter }) => of(nodeId, counter))
+    .reduce(mergeReplacedVersions, coverAllUpTo(0))
   expect([all.floor, all.writers.length]).toEqual([76, 24])
-  expect(versions.every((version) => covers(all, version))).toBe(true)
+  expect(versions.every((version) => coversVersion(all, version))).toBe(true)
 })
 
 test('parseReplaced: returns undefined for a malformed vector, which is treated as covering everything', () => {

@@ -1,4 +1,4 @@
-import { shaped } from '../../std/shape.ts'
+import { shapeValidator } from '../../std/shape.ts'
 import type { SharedRecord } from './record.ts'
 
 /**
@@ -32,19 +32,22 @@ const WRITERS_MAX = 24
  * Returns a bound that covers every version up to `floor`. Used for replicas that keep no version
  * vector, such as the database and older releases.
  */
-export function allUntil(floor: number): ReplacedVersions {
+export function coverAllUpTo(floor: number): ReplacedVersions {
   return { floor, writers: [] }
 }
 
-export function covers({ floor, writers }: ReplacedVersions, version: Writer): boolean {
-  const isAbove = ({ nodeId, counter }: Writer) =>
+export function coversVersion({ floor, writers }: ReplacedVersions, version: Writer): boolean {
+  const isCovering = ({ nodeId, counter }: Writer) =>
     nodeId === version.nodeId && counter >= version.counter
-  return version.counter <= floor || writers.some(isAbove)
+  return version.counter <= floor || writers.some(isCovering)
 }
 
-export function joined(one: ReplacedVersions, other: ReplacedVersions): ReplacedVersions {
-  const floor = Math.max(one.floor, other.floor)
-  const writers = [...one.writers, ...other.writers]
+export function mergeReplacedVersions(
+  left: ReplacedVersions,
+  right: ReplacedVersions,
+): ReplacedVersions {
+  const floor = Math.max(left.floor, right.floor)
+  const writers = [...left.writers, ...right.writers]
     .filter(({ counter }) => counter > floor)
     .sort((a, b) => b.counter - a.counter)
     .filter((writer, i, all) => all.findIndex(({ nodeId }) => nodeId === writer.nodeId) === i)
@@ -52,11 +55,11 @@ export function joined(one: ReplacedVersions, other: ReplacedVersions): Replaced
   return { floor: writers[WRITERS_MAX]?.counter ?? floor, writers: writers.slice(0, WRITERS_MAX) }
 }
 
-const parseMembers = shaped({ floor: 'integer', writers: 'list' })
-const parseWriter = shaped({ nodeId: 'text', counter: 'integer' })
+const parseFields = shapeValidator({ floor: 'integer', writers: 'list' })
+const parseWriter = shapeValidator({ nodeId: 'text', counter: 'integer' })
 
 export function parseReplaced(value: unknown): ReplacedVersions | undefined {
-  const { floor, writers: sent = [] } = parseMembers(value) ?? {}
-  const writers = sent.slice(0, WRITERS_MAX).flatMap((writer) => parseWriter(writer) ?? [])
-  return floor === undefined || writers.length < sent.length ? undefined : { floor, writers }
+  const { floor, writers: rawWriters = [] } = parseFields(value) ?? {}
+  const writers = rawWriters.slice(0, WRITERS_MAX).flatMap((writer) => parseWriter(writer) ?? [])
+  return floor === undefined || writers.length < rawWriters.length ? undefined : { floor, writers }
 }

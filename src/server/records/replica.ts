@@ -2,15 +2,15 @@ import type { Logger } from '../../log/logger.ts'
 import type { Timers } from '../../net/loop/timers.ts'
 import { assert } from '../../std/assert.ts'
 import { errorCode } from '../../std/errors.ts'
-import { asStored } from './as-stored.ts'
+import { toStoredRecord } from './stored-record.ts'
 import type { ClusterClock } from './cluster-clock.ts'
-import { keepsDeletions } from './history.ts'
-import { OwnHistory } from './own-history.ts'
+import { shouldRetainTombstones } from './history.ts'
+import { LocalHistory } from './local-history.ts'
 import {
   type LiveRecord,
   type RecordHandler,
   type RecordKind,
-  type Replacement,
+  type RecordUpdate,
   recordHandler,
 } from './record-kind.ts'
 import { type RecordStorage, RecordSaver } from './record-saver.ts'
@@ -18,11 +18,11 @@ import { RecordSet } from './record-set.ts'
 import { type RecordParser, type RecordValue, type SharedRecord, parseRecord } from './record.ts'
 
 /** How long workers keep the temporary tombstone that represents a dropped record. */
-const DROP_KEPT_MS = 60_000
+const DROP_TOMBSTONE_TTL_MS = 60_000
 
-const DISK_FULL: ReadonlySet<string | undefined> = new Set(['ENOSPC', 'EDQUOT'])
+const DISK_FULL_CODES: ReadonlySet<string | undefined> = new Set(['ENOSPC', 'EDQUOT'])
 
-export type Follower = (records: readonly SharedRecord[]) => void
+export type RecordSubscriber = (records: readonly SharedRecord[]) => void
 
 interface ReplicaOptions {
   readonly nodeId: string
@@ -31,7 +31,7 @@ interface ReplicaOptions {
   readonly timers: Pick<Timers, 'nowMs' | 'dateMs'>
   readonly logger: Logger
   /** Receives each new version, from any source, to forward it to peers and the database. */
-  readonly changed: Follower
+  readonly changed: RecordSubscriber
 }
 
 /**
@@ -39,24 +39,24 @@ interface ReplicaOptions {
  * It does not talk to other nodes: the replicator and the backends pass it their versions.
  */
 export class Replica {
-  readonly set = new RecordSet((record, previous) => this.history.took(record, previous))
+  readonly set = new RecordSet((record, previous) => this.history.recordVersion(record, previous))
   readonly clock: ClusterClock
-  readonly history: OwnHistory
+  readonly history: LocalHistory
   readonly kinds = new Map<string, RecordHandler>()
   /** Set only after `load` has read the storage, so that a corrupt file is never overwritten. */
   saver: RecordSaver | undefined
   /** Whether the node has completed `RecordStore.finishStartup`. */
-  isSettled = false
+  hasFinishedStartup = false
   private readonly options: ReplicaOptions
-  private readonly followers: Follower[] = []
+  private readonly subscribers: RecordSubscriber[] = []
   /** The time of the last `expire` call, and the watermark of the last purge. */
-  private expiredMs = 0
-  private purgedMs = 0
+  private lastExpireMs = 0
+  private lastPurgeWatermarkMs = 0
 
   constructor(options: ReplicaOptions) {
     this.options = options
     this.clock = options.clock
-    this.history = new OwnHistory({ ...options, save: async () => this.saver?.save([]) })
+    this.history = new LocalHistory({ ...options, save: async () => this.saver?.save([]) })
   }
 
   /** Validates a record from outside this process, including its value if the kind is known. */
@@ -66,18 +66,21 @@ export class Replica {
   handle(...handlers: readonly RecordHandler[]): void {
     for (const added of handlers) {
       const { kind } = added
-      const earlier = this.kinds.get(kind.name)
-      assert(earlier === undefined || earlier.kind === kind, `a different record kind is already registered as ${kind.name}`)
-      const both = recordHandler(kind, (key, record) => {
-        earlier?.changed(key, record)
+      const existing = this.kinds.get(kind.name)
+      assert(
+        existing === undefined || existing.kind === kind,
+        `a different record kind is already registered as ${kind.name}`,
+      )
+      const combined = recordHandler(kind, (key, record) => {
+        existing?.changed(key, record)
         added.changed(key, record)
       })
-      this.kinds.set(kind.name, both)
+      this.kinds.set(kind.name, combined)
     }
   }
 
-  follow(follower: Follower): void {
-    this.followers.push(follower)
+  subscribe(subscriber: RecordSubscriber): void {
+    this.subscribers.push(subscriber)
   }
 
   /**
@@ -90,7 +93,7 @@ export class Replica {
     if (storage === undefined) return
     const saved = await storage.read(this.parse)
     const { records = [] } = saved ?? {}
-    if (saved !== undefined) this.history.resume(saved.history, saved.savedAtMs)
+    if (saved !== undefined) this.history.restore(saved.history, saved.savedAtMs)
     // Merge without a size limit, or the next snapshot would erase whatever did not fit. Merge as
     // of time 0, so that a tombstone past its `keptUntilMs` still removes the version before it.
     this.set.merge(records, 0, false)
@@ -98,25 +101,25 @@ export class Replica {
     this.notify([...this.set.all()])
     const unknown = new Set(records.map(({ kind }) => kind).filter((kind) => !this.kinds.has(kind)))
     if (unknown.size > 0) {
-      const about = { path: storage.path, kinds: [...unknown].join(', ') }
-      logger.warn('records of unknown kinds are kept, but have no effect here', about)
+      const logFields = { path: storage.path, kinds: [...unknown].join(', ') }
+      logger.warn('records of unknown kinds are kept, but have no effect here', logFields)
     }
     const history = () => this.history.value
     const content = () => ({
       savedAtMs: this.nowMs,
       history: history(),
-      records: [...this.set.held()],
+      records: [...this.set.allIncludingPurgeable()],
     })
     const isSaved = await storage.replace(content()).then(
       () => true,
       (cause: unknown) => {
-        if (saved !== undefined && DISK_FULL.has(errorCode(cause))) return false
+        if (saved !== undefined && DISK_FULL_CODES.has(errorCode(cause))) return false
         const remedy = 'free space on the disk of state_dir, or make it writable'
         throw new Error(`${storage.path} cannot be written; ${remedy}`, { cause })
       },
     )
     this.saver = new RecordSaver({ storage, content, history, nowMs: () => this.nowMs, logger })
-    if (!isSaved) await this.saver.saveAll()
+    if (!isSaved) await this.saver.saveSnapshot()
   }
 
   tick(): void {
@@ -129,29 +132,29 @@ export class Replica {
   draft(
     { name: kind, budget }: RecordKind<object>,
     key: string,
-    { value, expiresAtMs, step }: Replacement<object>,
+    { value, expiresAtMs, step }: RecordUpdate<object>,
   ): SharedRecord {
     const { set, history, options } = this
-    const nowMs = history.versionMs(value === undefined || expiresAtMs !== undefined)
+    const nowMs = history.getVersionTimeMs(value === undefined || expiresAtMs !== undefined)
     if (set.liveCount(kind) >= budget) this.expire()
     const record = { kind, key, value: value as RecordValue, expiresAtMs, nodeId: options.nodeId }
     const previous = set.latest(kind, key)
     const drafted = { ...set.draft(record, nowMs, budget), value: record.value }
     if (step !== undefined && previous !== undefined) drafted.counter = previous.counter + step
-    return asStored(drafted, this.parse)
+    return toStoredRecord(drafted, this.parse)
   }
 
   /**
    * Applies newer versions synchronously, and resolves with whether they and all earlier versions
    * have been persisted. See `RecordSet.merge` for `isBounded`. Never rejects.
    */
-  async merge(sent: readonly SharedRecord[], isBounded = true): Promise<boolean> {
+  async merge(incoming: readonly SharedRecord[], isBounded = true): Promise<boolean> {
     const { saver } = this
-    const records = this.set.merge(sent, this.nowMs, isBounded)
+    const records = this.set.merge(incoming, this.nowMs, isBounded)
     if (records.length > 0) {
       this.options.changed(records)
       this.notify(records)
-      for (const follower of this.followers) follower(records)
+      for (const subscriber of this.subscribers) subscriber(records)
     } else if (saver?.unsavedCount === 0) return true
     return saver?.save(records) ?? false
   }
@@ -174,12 +177,12 @@ export class Replica {
     this.notify(dropped)
     // Workers can only merge versions, so each dropped record is sent to them as a short-lived
     // tombstone.
-    const keptUntilMs = this.nowMs + DROP_KEPT_MS
-    const deletions = dropped.map(({ kind, key, counter, nodeId }) => {
+    const keptUntilMs = this.nowMs + DROP_TOMBSTONE_TTL_MS
+    const tombstones = dropped.map(({ kind, key, counter, nodeId }) => {
       return { kind, key, counter: counter + 1, nodeId, keptUntilMs }
     })
-    for (const follower of this.followers) follower(deletions)
-    void this.saver?.saveAll()
+    for (const subscriber of this.subscribers) subscriber(tombstones)
+    void this.saver?.saveSnapshot()
   }
 
   /**
@@ -190,13 +193,13 @@ export class Replica {
     const { set, history, nowMs } = this
     const moved = set.expire(nowMs)
     this.notify(moved)
-    if (nowMs < this.expiredMs) for (const follower of this.followers) follower(moved)
-    this.expiredMs = nowMs
-    if (moved.length > 0 && keepsDeletions(history.value, nowMs)) {
-      void this.merge(set.renewals(moved, nowMs), false)
+    if (nowMs < this.lastExpireMs) for (const subscriber of this.subscribers) subscriber(moved)
+    this.lastExpireMs = nowMs
+    if (moved.length > 0 && shouldRetainTombstones(history.value, nowMs)) {
+      void this.merge(set.renewTombstones(moved, nowMs), false)
     }
-    if (history.certainMs > this.purgedMs) set.purge(history.certainMs)
-    this.purgedMs = history.certainMs
+    if (history.gcWatermarkMs > this.lastPurgeWatermarkMs) set.purge(history.gcWatermarkMs)
+    this.lastPurgeWatermarkMs = history.gcWatermarkMs
   }
 
   private get nowMs(): number {

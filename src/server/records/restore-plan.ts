@@ -1,23 +1,23 @@
 import { RecordError, type RecordSet } from './record-set.ts'
-import { type SharedRecord, idOf, isNewerThan } from './record.ts'
+import { type SharedRecord, formatRecordId, isNewerThan } from './record.ts'
 
 /**
  * Why a record from a backup is skipped: it has expired, the node already has the same content, or
  * it was changed or deleted after the backup.
  */
-type Skip = 'expired' | 'unchanged' | 'changed' | 'deleted'
+type SkipReason = 'expired' | 'unchanged' | 'changed' | 'deleted'
 
 export interface RestorePlan {
   /** The versions to write, at most one per record. */
   readonly records: readonly SharedRecord[]
-  readonly skipped: Readonly<Record<Skip, number>>
+  readonly skipped: Readonly<Record<SkipReason, number>>
 }
 
 interface RestoreTarget {
   readonly set: RecordSet
   readonly nodeId: string
   readonly nowMs: number
-  readonly budgetOf: (kind: string) => number
+  readonly getLimit: (kind: string) => number
 }
 
 /**
@@ -32,40 +32,40 @@ export function planRestore(
   overwrites: boolean,
   target: RestoreTarget,
 ): RestorePlan {
-  const { set, nowMs, budgetOf } = target
+  const { set, nowMs, getLimit } = target
   const planned = new Map<string, SharedRecord>()
   const counts = new Map<string, number>()
   const skipped = { expired: 0, unchanged: 0, changed: 0, deleted: 0 }
   for (const record of backup) {
     const { kind, key } = record
-    const before = planned.get(idOf(record))
-    const outcome = outcomeOf(record, before ?? set.latest(kind, key), overwrites, target)
+    const alreadyPlanned = planned.get(formatRecordId(record))
+    const outcome = planRecord(record, alreadyPlanned ?? set.latest(kind, key), overwrites, target)
     if (typeof outcome === 'string') {
       skipped[outcome] += 1
       continue
     }
-    planned.set(idOf(record), outcome)
-    if ((before ?? set.get(kind, key, nowMs)) !== undefined) continue
+    planned.set(formatRecordId(record), outcome)
+    if ((alreadyPlanned ?? set.get(kind, key, nowMs)) !== undefined) continue
     const count = (counts.get(kind) ?? set.liveCount(kind)) + 1
     counts.set(kind, count)
-    if (count > budgetOf(kind) || !set.hasRoomFor(kind, counts.size - 1)) {
+    if (count > getLimit(kind) || !set.hasRoomFor(kind, counts.size - 1)) {
       throw new RecordError('too-many', `the cluster has no room for another ${kind}`)
     }
   }
   return { records: [...planned.values()], skipped }
 }
 
-function outcomeOf(
+function planRecord(
   record: SharedRecord,
-  held: SharedRecord | undefined,
+  current: SharedRecord | undefined,
   overwrites: boolean,
   { set, nodeId, nowMs }: RestoreTarget,
-): SharedRecord | Skip {
+): SharedRecord | SkipReason {
   const { kind, key, value, expiresAtMs, keptUntilMs } = record
   if (Math.min(expiresAtMs ?? Infinity, keptUntilMs ?? Infinity) <= nowMs) return 'expired'
-  if (held === undefined || isNewerThan(record, held)) return record
-  const isSame = JSON.stringify(held.value) === JSON.stringify(value)
-  if (isSame && held.expiresAtMs === expiresAtMs) return 'unchanged'
-  if (!overwrites) return held.value === undefined ? 'deleted' : 'changed'
+  if (current === undefined || isNewerThan(record, current)) return record
+  const isSame = JSON.stringify(current.value) === JSON.stringify(value)
+  if (isSame && current.expiresAtMs === expiresAtMs) return 'unchanged'
+  if (!overwrites) return current.value === undefined ? 'deleted' : 'changed'
   return set.draft({ kind, key, value, expiresAtMs, nodeId }, nowMs)
 }

@@ -2,11 +2,11 @@ import { type FileHandle, mkdir, open, readFile, rename, rm, writeFile } from 'n
 import { dirname } from 'node:path'
 import { CodedError, errorCode } from '../../std/errors.ts'
 import { CoalescedWrites } from '../../std/serial-queue.ts'
-import { jsonOf } from '../../std/shape.ts'
-import { closedWithChecksum, hasRightChecksum } from './checksum.ts'
+import { tryParseJson } from '../../std/shape.ts'
+import { streamWithChecksum, hasValidChecksum } from './checksum.ts'
 
 /** The permissions for files and directories in `state_dir`, which may contain tenant keys. */
-export const OWNER_ONLY = { file: 0o600, folder: 0o700 } as const
+export const OWNER_ONLY = { file: 0o600, directory: 0o700 } as const
 
 /**
  * The format version that this build writes, and the highest that it can read. A file without a
@@ -16,7 +16,7 @@ export const OWNER_ONLY = { file: 0o600, folder: 0o700 } as const
 const STATE_FORMAT = 1
 
 /** How many array items are serialized per chunk. */
-const PIECE_ITEMS = 250
+const CHUNK_ITEMS = 250
 
 /** A state file is unusable and needs operator intervention. */
 export class StateFileError extends CodedError<'unreadable' | 'damaged' | 'newer-format'> {
@@ -55,16 +55,19 @@ export class StateFile {
   async read(): Promise<Readonly<Record<string, unknown>> | undefined> {
     const text = await this.readText()
     if (text === undefined) return undefined
-    const parsed = jsonOf(text)
-    if (parsed === undefined) throw this.damaged('it is not JSON')
-    if (typeof parsed !== 'object' || parsed === null) throw this.damaged('it is not an object')
+    const parsed = tryParseJson(text)
+    if (parsed === undefined) throw this.createCorruptionError('it is not JSON')
+    if (typeof parsed !== 'object' || parsed === null)
+      throw this.createCorruptionError('it is not an object')
     const { format = 1, checksum, ...content } = parsed as Record<string, unknown>
     if (typeof format !== 'number' || !Number.isSafeInteger(format) || format < 1) {
-      throw this.damaged('its format is not a positive integer')
+      throw this.createCorruptionError('its format is not a positive integer')
     }
     if (format <= STATE_FORMAT) {
-      if (checksum === undefined || hasRightChecksum(text.trimEnd())) return content
-      throw this.damaged('its checksum does not match (if you edited the file, remove the "checksum" property)')
+      if (checksum === undefined || hasValidChecksum(text.trimEnd())) return content
+      throw this.createCorruptionError(
+        'its checksum does not match (if you edited the file, remove the "checksum" property)',
+      )
     }
     throw new StateFileError(
       'newer-format',
@@ -78,7 +81,7 @@ export class StateFile {
    * Builds the error for invalid content. `error` must not quote the content, which may contain
    * keys.
    */
-  damaged(error: string): StateFileError {
+  createCorruptionError(error: string): StateFileError {
     const { remedy = 'move it aside to start without it, or restore it from a backup' } =
       this.options
     const text = `the state file ${this.path} cannot be read; ${remedy}: ${error}`
@@ -92,9 +95,9 @@ export class StateFile {
    */
   async write(content: () => object): Promise<void> {
     return this.writes.run(async () => {
-      const pieces = openJsonOf({ ...content(), format: STATE_FORMAT })
+      const chunks = serializeInChunks({ ...content(), format: STATE_FORMAT })
       const { hasChecksum = false } = this.options
-      return this.replace(hasChecksum ? closedWithChecksum(pieces) : [...pieces, '}'])
+      return this.replace(hasChecksum ? streamWithChecksum(chunks) : [...chunks, '}'])
     })
   }
 
@@ -103,10 +106,14 @@ export class StateFile {
    * does not exist. Rejects with a StateFileError.
    */
   async readText(): Promise<string | undefined> {
-    const folder = dirname(this.path)
-    await mkdir(folder, { recursive: true, mode: OWNER_ONLY.folder }).catch((cause: unknown) => {
-      throw new StateFileError('unreadable', `state_dir ${folder} cannot be created`, { cause })
-    })
+    const directory = dirname(this.path)
+    await mkdir(directory, { recursive: true, mode: OWNER_ONLY.directory }).catch(
+      (cause: unknown) => {
+        throw new StateFileError('unreadable', `state_dir ${directory} cannot be created`, {
+          cause,
+        })
+      },
+    )
     try {
       return await readFile(this.path, 'utf8')
     } catch (cause) {
@@ -117,12 +124,12 @@ export class StateFile {
     }
   }
 
-  private async replace(pieces: Iterable<string>): Promise<void> {
+  private async replace(chunks: Iterable<string>): Promise<void> {
     const temporary = `${this.path}.new`
     try {
       const file = await open(temporary, 'w', OWNER_ONLY.file)
       try {
-        await writeFile(file, pieces)
+        await writeFile(file, chunks)
       } finally {
         await syncAndClose(file)
       }
@@ -132,7 +139,7 @@ export class StateFile {
       await rm(temporary, { force: true }).catch(() => {})
       throw error
     }
-    await syncFolderOf(this.path)
+    await syncParentDirectory(this.path)
   }
 }
 
@@ -140,18 +147,18 @@ export class StateFile {
  * Serializes an object to JSON in chunks, without the closing brace. Serializing a long record list
  * as one string would block the event loop for a second and need several times its size in memory.
  */
-function* openJsonOf(content: object): Generator<string> {
+function* serializeInChunks(content: object): Generator<string> {
   let text = '{'
-  const members = Object.entries(content).filter(([, value]) => value !== undefined)
-  for (const [index, [name, value]] of members.entries()) {
+  const properties = Object.entries(content).filter(([, value]) => value !== undefined)
+  for (const [index, [name, value]] of properties.entries()) {
     text += `${index === 0 ? '' : ','}${JSON.stringify(name)}:`
-    if (!Array.isArray(value) || value.length <= PIECE_ITEMS) {
+    if (!Array.isArray(value) || value.length <= CHUNK_ITEMS) {
       text += JSON.stringify(value)
       continue
     }
-    for (let at = 0; at < value.length; at += PIECE_ITEMS) {
-      const items = JSON.stringify(value.slice(at, at + PIECE_ITEMS)).slice(1, -1)
-      yield `${at === 0 ? `${text}[` : ','}${items}`
+    for (let offset = 0; offset < value.length; offset += CHUNK_ITEMS) {
+      const items = JSON.stringify(value.slice(offset, offset + CHUNK_ITEMS)).slice(1, -1)
+      yield `${offset === 0 ? `${text}[` : ','}${items}`
     }
     text = ']'
   }
@@ -159,7 +166,7 @@ function* openJsonOf(content: object): Generator<string> {
 }
 
 /** Fsyncs a file's parent directory, so that the directory entry survives a power loss. */
-export async function syncFolderOf(path: string): Promise<void> {
+export async function syncParentDirectory(path: string): Promise<void> {
   // Windows cannot open directories and does not need this step.
   if (process.platform !== 'win32') await syncAndClose(await open(dirname(path)))
 }

@@ -1,17 +1,17 @@
-import { shaped } from '../../std/shape.ts'
+import { shapeValidator } from '../../std/shape.ts'
 import type { Replica } from './replica.ts'
 import type { StateFile } from './state-file.ts'
 
 /**
  * How many previous node IDs a `state_dir` remembers, in addition to those that are still members.
  */
-const IDS_KEPT = 8
+const PREVIOUS_IDS_MAX = 8
 
 /**
  * A Paxos ballot number, called `stamp` on the wire and on disk. A new proposer picks a `term`
  * higher than all earlier ones, and numbers its proposals with `count`, starting from 1.
  */
-export interface Stamp {
+export interface Ballot {
   readonly term: number
   readonly nodeId: string
   readonly count: number
@@ -21,8 +21,8 @@ export interface Stamp {
  * A value proposed to the voters, called `decision` on the wire. It is committed once a quorum
  * accepts it.
  */
-export interface Decision {
-  readonly stamp: Stamp
+export interface Proposal {
+  readonly stamp: Ballot
   /** The voter set, longest-serving first. */
   readonly members: readonly string[]
   /**
@@ -35,17 +35,17 @@ export interface Decision {
 }
 
 /** The acceptor state that a node persists in its `state_dir`. */
-interface Saved {
+interface VoterState {
   /** The node IDs that this directory has voted under, ending with the current one. */
   readonly ids: readonly string[]
   /** The highest ballot promised. The voter rejects any request with a lower ballot. */
-  readonly promised?: Stamp | undefined
+  readonly promised?: Ballot | undefined
   /** The last proposal accepted. The voter has the records of all commits before it. */
-  readonly accepted?: Decision | undefined
+  readonly accepted?: Proposal | undefined
 }
 
 /** A voter's response to a poll, prepare or accept request. */
-export interface Vote extends Saved {
+export interface Vote extends VoterState {
   readonly nodeId: string
   readonly phase: 'starting' | 'serving' | 'stopping'
   readonly hasDisk: boolean
@@ -53,20 +53,20 @@ export interface Vote extends Saved {
   readonly isInDoubt: boolean
 }
 
-export type VoterFile = Pick<StateFile, 'read' | 'write' | 'damaged'>
+export type VoterFile = Pick<StateFile, 'read' | 'write' | 'createCorruptionError'>
 
 interface VoterOptions {
   readonly nodeId: string
   readonly replica: Pick<Replica, 'parse' | 'merge'>
-  readonly sharing: { pull(nodeId: string): Promise<unknown> }
+  readonly replicator: { pull(nodeId: string): Promise<unknown> }
 }
 
 /** The Paxos acceptor (see consensus.ts). It persists what this node has promised and accepted. */
 export class Voter {
   private readonly options: VoterOptions
   private file: VoterFile | undefined
-  private state: Saved
-  private writing: Promise<void> | undefined
+  private state: VoterState
+  private pendingWrite: Promise<void> | undefined
   private isClosed = false
 
   constructor(options: VoterOptions) {
@@ -74,7 +74,7 @@ export class Voter {
     this.state = { ids: [options.nodeId] }
   }
 
-  get saved(): Saved {
+  get persistedState(): VoterState {
     return this.state
   }
 
@@ -88,14 +88,17 @@ export class Voter {
    */
   async load(file: VoterFile): Promise<void> {
     const content = await file.read()
-    const saved = content === undefined ? { ids: [] } : parseSaved(content)
-    if (saved === undefined) throw file.damaged('it does not contain valid voter state')
+    const loaded = content === undefined ? { ids: [] } : parseVoterState(content)
+    if (loaded === undefined)
+      throw file.createCorruptionError('it does not contain valid voter state')
     const { nodeId } = this.options
-    const { members = [], former = [] } = saved.accepted ?? {}
-    const ids = saved.ids
+    const { members = [], former = [] } = loaded.accepted ?? {}
+    const ids = loaded.ids
       .filter((id) => id !== nodeId)
-      .filter((id, i, all) => i >= all.length - IDS_KEPT || [...members, ...former].includes(id))
-    this.state = { ids: [...ids, nodeId], promised: saved.promised, accepted: saved.accepted }
+      .filter(
+        (id, i, all) => i >= all.length - PREVIOUS_IDS_MAX || [...members, ...former].includes(id),
+      )
+    this.state = { ids: [...ids, nodeId], promised: loaded.promised, accepted: loaded.accepted }
     this.file = file
   }
 
@@ -103,38 +106,42 @@ export class Voter {
    * Promises a ballot and resolves once that is persisted. Rejects if an equal or higher ballot was
    * promised.
    */
-  async promise(stamp: Stamp): Promise<void> {
-    await this.save(stamp, this.state.accepted)
+  async promise(ballot: Ballot): Promise<void> {
+    await this.save(ballot, this.state.accepted)
   }
 
   /**
    * Accepts a proposal. `previous` is the preceding ballot, if the proposer knows that it was
    * committed.
    */
-  async accept(decision: Decision, previous: Stamp | undefined): Promise<void> {
-    await this.catchUp(decision.stamp.nodeId, previous)
+  async accept(proposal: Proposal, previous: Ballot | undefined): Promise<void> {
+    await this.catchUp(proposal.stamp.nodeId, previous)
     const isSaved = await this.options.replica.merge([])
     if (this.hasDisk && !isSaved) throw new Error('the node cannot save its records')
-    await this.save(decision.stamp, decision)
+    await this.save(proposal.stamp, proposal)
   }
 
   /**
    * Ensures that this node has the records of a committed ballot and all earlier ones, pulling them
    * from `nodeId` if necessary.
    */
-  async catchUp(nodeId: string, stamp: Stamp | undefined): Promise<void> {
-    const { sharing } = this.options
+  async catchUp(nodeId: string, ballot: Ballot | undefined): Promise<void> {
+    const { replicator } = this.options
     const { accepted } = this.state
     if (nodeId === this.options.nodeId) return
-    if (accepted !== undefined && stamp !== undefined && compare(accepted.stamp, stamp) === 0) {
-      await this.enforce(accepted.records)
-    } else await sharing.pull(nodeId)
+    if (
+      accepted !== undefined &&
+      ballot !== undefined &&
+      compareBallots(accepted.stamp, ballot) === 0
+    ) {
+      await this.applyCommitted(accepted.records)
+    } else await replicator.pull(nodeId)
   }
 
   /**
    * Applies the records of a committed proposal, even those that a fast clock considers purgeable.
    */
-  async enforce(records: readonly unknown[]): Promise<void> {
+  async applyCommitted(records: readonly unknown[]): Promise<void> {
     const { replica } = this.options
     const parsed = records.flatMap((record) => replica.parse(record) ?? [])
     await replica.merge(parsed, false)
@@ -143,15 +150,15 @@ export class Voter {
   /** Stops voting, because another process may take over the directory from now on. */
   async close(): Promise<void> {
     this.isClosed = true
-    await this.writing?.catch(() => {})
+    await this.pendingWrite?.catch(() => {})
   }
 
-  private async save(promised: Stamp, accepted: Decision | undefined): Promise<void> {
+  private async save(promised: Ballot, accepted: Proposal | undefined): Promise<void> {
     if (this.isClosed) throw new Error('the node stops')
-    if (compare(promised, this.state.promised) <= 0) throw new Error('another node decides')
+    if (compareBallots(promised, this.state.promised) <= 0) throw new Error('another node decides')
     this.state = { ids: this.state.ids, promised, accepted }
-    this.writing = this.file?.write(() => this.state)
-    await this.writing
+    this.pendingWrite = this.file?.write(() => this.state)
+    await this.pendingWrite
   }
 }
 
@@ -159,32 +166,37 @@ export class Voter {
  * Returns a negative number if `left` is the lower ballot. A missing ballot is lower than any
  * other.
  */
-export function compare(one: Stamp | undefined, other: Stamp | undefined): number {
-  if (one === undefined || other === undefined) return (one ? 1 : 0) - (other ? 1 : 0)
-  if (one.term !== other.term) return one.term - other.term
-  if (one.nodeId !== other.nodeId) return one.nodeId < other.nodeId ? -1 : 1
-  return one.count - other.count
+export function compareBallots(left: Ballot | undefined, right: Ballot | undefined): number {
+  if (left === undefined || right === undefined) return (left ? 1 : 0) - (right ? 1 : 0)
+  if (left.term !== right.term) return left.term - right.term
+  if (left.nodeId !== right.nodeId) return left.nodeId < right.nodeId ? -1 : 1
+  return left.count - right.count
 }
 
-export const parseStamp = shaped({ term: 'integer', nodeId: 'text', count: 'integer' })
-const decisionShape = shaped({ stamp: 'object', members: 'list', former: 'list?', records: 'list' })
-const savedShape = shaped({ ids: 'list', promised: 'object?', accepted: 'object?' })
+export const parseBallot = shapeValidator({ term: 'integer', nodeId: 'text', count: 'integer' })
+const proposalShape = shapeValidator({
+  stamp: 'object',
+  members: 'list',
+  former: 'list?',
+  records: 'list',
+})
+const voterStateShape = shapeValidator({ ids: 'list', promised: 'object?', accepted: 'object?' })
 
-export function parseDecision(value: unknown): Decision | undefined {
-  const { stamp, members = [], former = members } = decisionShape(value) ?? {}
-  const isValid = parseStamp(stamp) && [members, former].every(areIds)
-  return isValid === true ? (value as Decision) : undefined
+export function parseProposal(value: unknown): Proposal | undefined {
+  const { stamp, members = [], former = members } = proposalShape(value) ?? {}
+  const isValid = parseBallot(stamp) && [members, former].every(isIdList)
+  return isValid === true ? (value as Proposal) : undefined
 }
 
-function parseSaved(value: unknown): Saved | undefined {
-  const { ids = [], promised, accepted } = savedShape(value) ?? {}
+function parseVoterState(value: unknown): VoterState | undefined {
+  const { ids = [], promised, accepted } = voterStateShape(value) ?? {}
   const isValid =
-    areIds(ids) &&
-    parseStamp(promised) !== undefined &&
-    (accepted === undefined || parseDecision(accepted) !== undefined)
-  return isValid ? (value as Saved) : undefined
+    isIdList(ids) &&
+    parseBallot(promised) !== undefined &&
+    (accepted === undefined || parseProposal(accepted) !== undefined)
+  return isValid ? (value as VoterState) : undefined
 }
 
-function areIds(values: readonly unknown[]): boolean {
+function isIdList(values: readonly unknown[]): boolean {
   return values.length > 0 && values.every((id) => typeof id === 'string')
 }

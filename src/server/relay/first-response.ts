@@ -1,34 +1,37 @@
-import { isIdempotent, REPEATED_BYTES_MAX } from '../../http/idempotent.ts'
+import { isIdempotent, RETRY_BUFFER_BYTES_MAX } from '../../http/idempotent.ts'
 import { spliceStreams, endAndDiscard } from '../../mux/stream-splice.ts'
-import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
+import type {
+  TrackedConnection,
+  AbandonedConnections,
+} from '../../net/socket/abandoned-connections.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
-import { DISREGARD } from '../upstreams/connection-pin.ts'
-import type { CarriedKind, LocalUpstream } from '../upstreams/upstream.ts'
+import { NOOP_STREAM_HANDLER } from '../upstreams/connection-pin.ts'
+import type { TrafficKind, LocalUpstream } from '../upstreams/upstream.ts'
 import { PlainRequest } from './plain-request.ts'
 import { RelayVerdict } from './preamble.ts'
 import type { RelaySpan } from './relay-span.ts'
 
-interface Joined {
+interface SplicedTunnel {
   readonly tunnel: Stream
   /** The splice handlers for the relay stream (`fromA`) and the tunnel stream (`fromB`). */
   spliced: SplicedHandlers
 }
 
-type JoinedUpstream = Pick<LocalUpstream, 'confirms' | 'declined'>
+type SplicedUpstream = Pick<LocalUpstream, 'confirms' | 'declined'>
 
 interface FirstResponseOptions {
-  readonly kind: CarriedKind
+  readonly kind: TrafficKind
   /** The first bytes of the request. */
   readonly start: Buffer
   /** Whether another upstream on this node may be able to reach the service. */
   readonly hasSibling: () => boolean
-  readonly connections: DisappearedClients<ClientConnection>
+  readonly connections: AbandonedConnections<TrackedConnection>
   /** The tracing span, if the request is sampled. */
   readonly span: RelaySpan | undefined
 }
 
-const STATUS_AT = 'HTTP/1.1 '.length
+const STATUS_OFFSET = 'HTTP/1.1 '.length
 const [ONE, ZERO] = Buffer.from('10')
 const SPACE = 0x20
 
@@ -36,11 +39,11 @@ const SPACE = 0x20
  * Whether a response starts with status 101. A 101 that follows another 1xx response is not
  * detected.
  */
-function switchesProtocols(response: Uint8Array): boolean {
+function isSwitchingProtocols(response: Uint8Array): boolean {
   return (
-    response[STATUS_AT] === ONE &&
-    response[STATUS_AT + 1] === ZERO &&
-    response[STATUS_AT + 2] === ONE
+    response[STATUS_OFFSET] === ONE &&
+    response[STATUS_OFFSET + 1] === ZERO &&
+    response[STATUS_OFFSET + 2] === ONE
   )
 }
 
@@ -52,14 +55,14 @@ function switchesProtocols(response: Uint8Array): boolean {
  */
 export class FirstResponse implements StreamHandler {
   private readonly relay: Stream
-  private readonly kind: CarriedKind
+  private readonly kind: TrafficKind
   private readonly method: string
   private readonly hasSibling: () => boolean
-  private readonly connections: DisappearedClients<ClientConnection>
+  private readonly connections: AbandonedConnections<TrackedConnection>
   private readonly span: RelaySpan | undefined
   private connection: RelayedConnection | undefined
-  private upstream: JoinedUpstream | undefined
-  private joined: Joined | undefined
+  private upstream: SplicedUpstream | undefined
+  private splicedTunnel: SplicedTunnel | undefined
 
   constructor(relay: Stream, options: FirstResponseOptions) {
     this.relay = relay
@@ -74,46 +77,46 @@ export class FirstResponse implements StreamHandler {
    * Splices the relay stream to the tunnel stream. `stripsLateTrailers` is set if the request uses
    * the `late-trailers` encoding, which the listener does not support.
    */
-  join(
+  splice(
     tunnel: Stream,
     request: Uint8Array,
-    { upstream, makesPlain }: { upstream: JoinedUpstream; makesPlain: boolean },
+    { upstream, stripsLateTrailers }: { upstream: SplicedUpstream; stripsLateTrailers: boolean },
   ): void {
     const { relay, kind } = this
     this.upstream = upstream
-    const spliced = this.traced(spliceStreams(relay, tunnel))
-    this.joined = { tunnel, spliced }
-    if (kind === 'connection') this.watchConnection(this.joined)
+    const spliced = this.withTracing(spliceStreams(relay, tunnel))
+    this.splicedTunnel = { tunnel, spliced }
+    if (kind === 'connection') this.watchConnection(this.splicedTunnel)
     tunnel.attach(this)
-    const { fromA } = this.joined.spliced
-    const fromRelay = makesPlain ? new PlainRequest(relay, tunnel, fromA) : fromA
+    const { fromA } = this.splicedTunnel.spliced
+    const fromRelay = stripsLateTrailers ? new PlainRequest(relay, tunnel, fromA) : fromA
     if (request.length > 0) fromRelay.data(request)
     if (kind === 'connection') tunnel.flushOpen()
   }
 
   opened(): void {
-    if (this.kind === 'connection' && this.upstream?.confirms !== true) this.taken()
+    if (this.kind === 'connection' && this.upstream?.confirms !== true) this.sendAccepted()
   }
 
   confirmed(): void {
-    if (this.kind === 'connection') this.taken()
+    if (this.kind === 'connection') this.sendAccepted()
   }
 
   data(bytes: Uint8Array): void {
-    const { joined } = this
-    if (joined !== undefined && this.kind === 'request' && switchesProtocols(bytes)) {
-      this.watchConnection(joined)
+    const { splicedTunnel } = this
+    if (splicedTunnel !== undefined && this.kind === 'request' && isSwitchingProtocols(bytes)) {
+      this.watchConnection(splicedTunnel)
     }
-    this.taken()
-    joined?.spliced.fromB.data(bytes)
+    this.sendAccepted()
+    splicedTunnel?.spliced.fromB.data(bytes)
   }
 
   end(): void {
-    this.joined?.spliced.fromB.end()
+    this.splicedTunnel?.spliced.fromB.end()
   }
 
   drain(): void {
-    this.joined?.spliced.fromB.drain()
+    this.splicedTunnel?.spliced.fromB.drain()
   }
 
   /**
@@ -122,15 +125,15 @@ export class FirstResponse implements StreamHandler {
    * limit here, so a request that cannot be retried is never failed.
    */
   silent(error: YamuxError): void {
-    const isKept = this.relay.receivedBytes <= REPEATED_BYTES_MAX
-    if (this.kind === 'request' && !(isKept && isIdempotent(this.method))) return
-    this.joined?.tunnel.reset()
+    const isReplayable = this.relay.receivedBytes <= RETRY_BUFFER_BYTES_MAX
+    if (this.kind === 'request' && !(isReplayable && isIdempotent(this.method))) return
+    this.splicedTunnel?.tunnel.reset()
     this.reset(error)
   }
 
   reset(error: YamuxError): void {
-    this.connection?.over()
-    this.span?.ended(error.message)
+    this.connection?.untrack()
+    this.span?.end(error.message)
     const { refused, sibling, declined, forbidden } = RelayVerdict
     const { code, message, resetCode } = error
     if (code === 'declined') this.upstream?.declined?.()
@@ -141,28 +144,28 @@ export class FirstResponse implements StreamHandler {
     else this.relay.reset(undefined, resetCode)
   }
 
-  private taken(): void {
+  private sendAccepted(): void {
     this.relay.write(Uint8Array.of(RelayVerdict.taken))
-    this.joined?.tunnel.attach(this.joined.spliced.fromB)
+    this.splicedTunnel?.tunnel.attach(this.splicedTunnel.spliced.fromB)
     // A connection may last for days, so its span covers only the time it took to open.
-    if (this.connection !== undefined) this.span?.ended()
+    if (this.connection !== undefined) this.span?.end()
   }
 
   /**
    * Tracks the connection so that shutdown can clean it up, since the client may half-close and
    * keep reading.
    */
-  private watchConnection(joined: Joined): void {
-    this.connection = new RelayedConnection(this.relay, joined.tunnel, this.connections)
-    joined.spliced = this.connection.watch(joined.spliced)
+  private watchConnection(splicedTunnel: SplicedTunnel): void {
+    this.connection = new RelayedConnection(this.relay, splicedTunnel.tunnel, this.connections)
+    splicedTunnel.spliced = this.connection.watch(splicedTunnel.spliced)
   }
 
-  private traced(spliced: SplicedHandlers): SplicedHandlers {
+  private withTracing(spliced: SplicedHandlers): SplicedHandlers {
     const { span, relay } = this
     if (span === undefined) return spliced
-    const fromA = span.until(spliced.fromA)
+    const fromA = span.wrapHandler(spliced.fromA)
     relay.attach(fromA)
-    return { fromA, fromB: span.until(spliced.fromB) }
+    return { fromA, fromB: span.wrapHandler(spliced.fromB) }
   }
 }
 
@@ -172,7 +175,7 @@ export class FirstResponse implements StreamHandler {
  */
 export function refuse(relay: Stream, verdict: RelayVerdict, reason = ''): void {
   // Discard the rest of the request, which keeps arriving until the peer has read the verdict.
-  relay.attach(DISREGARD)
+  relay.attach(NOOP_STREAM_HANDLER)
   relay.write(Buffer.from([verdict, ...Buffer.from(reason, 'latin1')]))
   relay.end()
 }
@@ -181,13 +184,13 @@ export function refuse(relay: Stream, verdict: RelayVerdict, reason = ''): void 
 type SplicedHandlers = ReturnType<typeof spliceStreams>
 
 /** A TCP connection or upgraded HTTP connection that was relayed to this node. */
-class RelayedConnection implements ClientConnection {
+class RelayedConnection implements TrackedConnection {
   private readonly relay: Stream
   private readonly tunnel: Stream
-  private readonly connections: DisappearedClients<ClientConnection>
-  private hasServiceLeft = false
+  private readonly connections: AbandonedConnections<TrackedConnection>
+  private hasServiceClosed = false
 
-  constructor(relay: Stream, tunnel: Stream, connections: DisappearedClients<ClientConnection>) {
+  constructor(relay: Stream, tunnel: Stream, connections: AbandonedConnections<TrackedConnection>) {
     this.relay = relay
     this.tunnel = tunnel
     this.connections = connections
@@ -196,27 +199,30 @@ class RelayedConnection implements ClientConnection {
 
   /** Wraps the splice handlers so that they detect when the connection closes. */
   watch({ fromA, fromB }: SplicedHandlers): SplicedHandlers {
-    const watched = { fromA: this.watched(fromA), fromB: this.watched(fromB) }
-    this.relay.attach(watched.fromA)
-    return { ...watched, fromB: { ...watched.fromB, reset: (error) => this.lost(error, fromB) } }
+    const wrapped = { fromA: this.wrapHandler(fromA), fromB: this.wrapHandler(fromB) }
+    this.relay.attach(wrapped.fromA)
+    return {
+      ...wrapped,
+      fromB: { ...wrapped.fromB, reset: (error) => this.handleTunnelReset(error, fromB) },
+    }
   }
 
   /** Also true if the service has closed, since there is then no reason to wait for the client. */
   get hasClientEnded(): boolean {
-    return this.relay.peerEnded || this.hasServiceLeft
+    return this.relay.peerEnded || this.hasServiceClosed
   }
 
   get progress(): number {
     return this.tunnel.receivedBytes - this.relay.queuedBytes - this.tunnel.queuedBytes
   }
 
-  disappear(): void {
+  resetAbandoned(): void {
     this.tunnel.finish()
     this.relay.reset()
-    this.over()
+    this.untrack()
   }
 
-  over(): void {
+  untrack(): void {
     this.connections.remove(this)
   }
 
@@ -224,26 +230,26 @@ class RelayedConnection implements ClientConnection {
    * Handles a tunnel stream reset. An agent without half-close support closes both directions at
    * once, while a client that supports half-close is left to close its own direction.
    */
-  private lost(error: YamuxError, handler: StreamHandler): void {
+  private handleTunnelReset(error: YamuxError, handler: StreamHandler): void {
     if (error.code !== 'ended' || this.relay.peerEnded) {
       handler.reset(error)
-      return this.over()
+      return this.untrack()
     }
-    this.hasServiceLeft = true
-    endAndDiscard(this.relay, () => this.over())
+    this.hasServiceClosed = true
+    endAndDiscard(this.relay, () => this.untrack())
   }
 
-  private watched(handler: StreamHandler): StreamHandler {
+  private wrapHandler(handler: StreamHandler): StreamHandler {
     return {
       data: (bytes) => handler.data(bytes),
       end: () => {
         handler.end()
-        if (this.relay.peerEnded && this.tunnel.peerEnded) this.over()
+        if (this.relay.peerEnded && this.tunnel.peerEnded) this.untrack()
       },
       drain: () => handler.drain(),
       reset: (error) => {
         handler.reset(error)
-        this.over()
+        this.untrack()
       },
     }
   }

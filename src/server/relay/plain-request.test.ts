@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { fakeStream } from '../../../test/support/fake-upstream.ts'
 import { withLateTrailers } from '../../protocol/late-trailers.ts'
 import { spliceStreams } from '../../mux/stream-splice.ts'
-import { DISREGARD } from '../upstreams/connection-pin.ts'
+import { NOOP_STREAM_HANDLER } from '../upstreams/connection-pin.ts'
 import { PlainRequest } from './plain-request.ts'
 
 const POST = 'POST / HTTP/1.1\r\nHost: e\r\n'
@@ -16,15 +16,18 @@ test.each([
   ['chunks', `${POST}Transfer-Encoding: chunked\r\n\r\n`, '1\r\na\r\n0\r\nb: c\r\n\r\n', undefined],
   ['a length and trailers', SIZED, BODY, 'b: c\r\n\r\n'],
   ['a length of 0 and no trailers', `${POST}content-length: 0\r\n\r\n`, '', '\r\n'],
-])('PlainRequest: converts a request with %s to plain HTTP/1.1, however it is chunked', (_, head, body, trailers) => {
-  const sent = withLateTrailers(head, trailers !== undefined) + body + (trailers ?? '')
-  fc.assert(
-    fc.property(fc.integer({ min: 1, max: sent.length }), (size) => {
-      const [relay, tunnel] = [fakeStream(DISREGARD), fakeStream(DISREGARD)]
-      relay.attach(new PlainRequest(relay, tunnel, spliceStreams(relay, tunnel).fromA))
-      for (let at = 0; at < sent.length; at += size) relay.send(sent.slice(at, at + size))
-      expect(tunnel.written).toBe(head + body)
-      expect(relay.consumedBytes).toBe(sent.length)
-    }),
-  )
-})
+])(
+  'PlainRequest: converts a request with %s to plain HTTP/1.1, however it is chunked',
+  (_, head, body, trailers) => {
+    const sent = withLateTrailers(head, trailers !== undefined) + body + (trailers ?? '')
+    fc.assert(
+      fc.property(fc.integer({ min: 1, max: sent.length }), (size) => {
+        const [relay, tunnel] = [fakeStream(NOOP_STREAM_HANDLER), fakeStream(NOOP_STREAM_HANDLER)]
+        relay.attach(new PlainRequest(relay, tunnel, spliceStreams(relay, tunnel).fromA))
+        for (let at = 0; at < sent.length; at += size) relay.send(sent.slice(at, at + size))
+        expect(tunnel.written).toBe(head + body)
+        expect(relay.consumedBytes).toBe(sent.length)
+      }),
+    )
+  },
+)

@@ -49,19 +49,20 @@ export class PlainRequest implements StreamHandler {
   }
 
   /** Buffers the request head and forwards it once complete. Returns the bytes after the head. */
-  private readHead(before: string, bytes: Uint8Array): Uint8Array {
-    const text = before + decodeLatin1(bytes, 0, bytes.length)
-    const at = text.indexOf(HEAD_END, before.length - HEAD_END.length)
-    if (at < 0) {
+  private readHead(buffered: string, bytes: Uint8Array): Uint8Array {
+    const text = buffered + decodeLatin1(bytes, 0, bytes.length)
+    const headEndIndex = text.indexOf(HEAD_END, buffered.length - HEAD_END.length)
+    if (headEndIndex < 0) {
       this.head = text
-      if (text.length > HEAD_BYTES_MAX) for (const each of [this.relay, this.tunnel]) each.reset()
+      if (text.length > HEAD_BYTES_MAX)
+        for (const stream of [this.relay, this.tunnel]) stream.reset()
       return bytes.subarray(bytes.length)
     }
-    const end = at + HEAD_END.length
+    const end = headEndIndex + HEAD_END.length
     const { head, bodyBytes } = withoutLateTrailers(text.slice(0, end))
     this.head = undefined
     this.bodyBytes = bodyBytes
     this.tunnel.write(encodeLatin1(head))
-    return bytes.subarray(end - before.length)
+    return bytes.subarray(end - buffered.length)
   }
 }

@@ -1,10 +1,10 @@
 import { asRouteKey, type RouteKey } from '../../cluster/route-key.ts'
-import { PROXY_HEADER_BYTES_WRITTEN } from '../../first-bytes/proxy-header.ts'
+import { ENCODED_PROXY_HEADER_BYTES_MAX } from '../../first-bytes/proxy-header.ts'
 import { assert } from '../../std/assert.ts'
 import type { SpanContext } from '../../tracing/trace-context.ts'
 import type { CallPreamble } from '../rpc/call-handlers.ts'
 import { ROUTE_KEY_BYTES_MAX } from '../../net/endpoint-id.ts'
-import type { CarriedKind } from '../upstreams/upstream.ts'
+import type { TrafficKind } from '../upstreams/upstream.ts'
 
 /**
  * The header at the start of a relayed stream. It lets the owner route the request without parsing
@@ -16,7 +16,7 @@ export interface RelayPreamble {
   readonly tenantId: string
   /** The client that the owner charges buffered bytes to. Truncated to 255 bytes. */
   readonly clientAddress: string
-  readonly kind: CarriedKind
+  readonly kind: TrafficKind
   /** Set if the request uses connection-based authentication, which pins it to one tunnel. */
   readonly pinning?: RelayedPin | undefined
   /** The parent span, if the request is sampled for tracing. */
@@ -53,8 +53,8 @@ export type RelayedPin =
  */
 export const RELAY_VERSION = 1
 const HEADER_BYTES = 5
-const TEXTS = 3
-const KINDS: readonly CarriedKind[] = ['request', 'connection']
+const STRING_FIELDS = 3
+const KINDS: readonly TrafficKind[] = ['request', 'connection']
 
 /** Kind values for pinned requests. Sent only to nodes that advertise `connection-id`. */
 const PIN_KINDS = { first: 2, pinned: 3, single: 4, over: 5 } as const
@@ -66,36 +66,36 @@ const CALL_KIND = 6
 const TARGET_KIND = 7
 
 /** Flag for a traced request. Sent only to nodes that advertise `relays-traces`. */
-const TRACED = 16
+const TRACED_FLAG = 16
 const TRACE_ID_BYTES = 16
 const TRACE_BYTES = TRACE_ID_BYTES + 8
 
 /**
  * Flag for a request addressed to one listener. Sent only to nodes that advertise `listener-ids`.
  */
-const FOR_LISTENER = 32
+const LISTENER_FLAG = 32
 const LISTENER_ID_BYTES = 16
 
 /**
  * Flag for a TCP connection with a PROXY header. Sent only to nodes that advertise `proxy-headers`.
  */
-const PROXIED = 64
+const PROXY_HEADER_FLAG = 64
 
 /** Flag for an HTTP/2 request. Sent only to nodes that advertise `late-trailers`. */
-const LATE_TRAILERS = 128
+const LATE_TRAILERS_FLAG = 128
 
 /** The maximum length of a string field, since its length is encoded in one byte. */
-const TEXT_BYTES_MAX = ROUTE_KEY_BYTES_MAX
+const STRING_BYTES_MAX = ROUTE_KEY_BYTES_MAX
 
 /** The maximum size of a preamble. */
 export const PREAMBLE_BYTES_MAX =
   HEADER_BYTES +
-  TEXTS * TEXT_BYTES_MAX +
+  STRING_FIELDS * STRING_BYTES_MAX +
   CONNECTION_ID_BYTES +
   TRACE_BYTES +
   LISTENER_ID_BYTES +
   1 +
-  PROXY_HEADER_BYTES_WRITTEN
+  ENCODED_PROXY_HEADER_BYTES_MAX
 
 /**
  * Encodes a preamble:
@@ -117,20 +117,27 @@ export function encodePreamble(preamble: RelayPreamble): Uint8Array {
   const endpoint = Buffer.from(preamble.routeKey)
   const tenant = Buffer.from(preamble.tenantId)
   const longest = Math.max(endpoint.length, tenant.length)
-  assert(longest <= TEXT_BYTES_MAX, 'route key and tenant ID lengths must have been validated on input')
-  const address = Buffer.from(preamble.clientAddress).subarray(0, TEXT_BYTES_MAX)
-  const texts = [endpoint, tenant, address]
+  assert(
+    longest <= STRING_BYTES_MAX,
+    'route key and tenant ID lengths must have been validated on input',
+  )
+  const address = Buffer.from(preamble.clientAddress).subarray(0, STRING_BYTES_MAX)
+  const strings = [endpoint, tenant, address]
   const { trace, pinning, listenerId, proxyHeader } = preamble
-  const bits =
-    (trace === undefined ? 0 : TRACED) +
-    (listenerId === undefined ? 0 : FOR_LISTENER) +
-    (proxyHeader === undefined ? 0 : PROXIED) +
-    (preamble.hasLateTrailers === true ? LATE_TRAILERS : 0)
-  const header = [RELAY_VERSION, ...texts.map(({ length }) => length), kindOf(preamble) + bits]
+  const flags =
+    (trace === undefined ? 0 : TRACED_FLAG) +
+    (listenerId === undefined ? 0 : LISTENER_FLAG) +
+    (proxyHeader === undefined ? 0 : PROXY_HEADER_FLAG) +
+    (preamble.hasLateTrailers === true ? LATE_TRAILERS_FLAG : 0)
+  const header = [
+    RELAY_VERSION,
+    ...strings.map(({ length }) => length),
+    encodeKind(preamble) + flags,
+  ]
   const traceIds = trace === undefined ? '' : trace.traceId + trace.spanId
   const ids = (pinning?.connectionId ?? '') + traceIds + (listenerId ?? '')
-  const last = proxyHeader === undefined ? [] : [Buffer.of(proxyHeader.length), proxyHeader]
-  return Buffer.concat([Buffer.from(header), ...texts, Buffer.from(ids, 'hex'), ...last])
+  const proxyField = proxyHeader === undefined ? [] : [Buffer.of(proxyHeader.length), proxyHeader]
+  return Buffer.concat([Buffer.from(header), ...strings, Buffer.from(ids, 'hex'), ...proxyField])
 }
 
 /**
@@ -138,27 +145,27 @@ export function encodePreamble(preamble: RelayPreamble): Uint8Array {
  * tenant field.
  */
 export function encodeCallPreamble({ name, callerId }: CallPreamble): Uint8Array {
-  const texts = [Buffer.from(name), Buffer.from(callerId)]
+  const strings = [Buffer.from(name), Buffer.from(callerId)]
   assert(
-    texts.every(({ length }) => length <= TEXT_BYTES_MAX),
+    strings.every(({ length }) => length <= STRING_BYTES_MAX),
     'RPC names and node IDs must fit in the preamble',
   )
-  const header = [RELAY_VERSION, ...texts.map(({ length }) => length), 0, CALL_KIND]
-  return Buffer.concat([Buffer.from(header), ...texts])
+  const header = [RELAY_VERSION, ...strings.map(({ length }) => length), 0, CALL_KIND]
+  return Buffer.concat([Buffer.from(header), ...strings])
 }
 
-function kindOf({ kind, pinning, hasTarget }: RelayPreamble): number {
+function encodeKind({ kind, pinning, hasTarget }: RelayPreamble): number {
   if (hasTarget === true) return TARGET_KIND
   return pinning === undefined ? KINDS.indexOf(kind) : PIN_KINDS[pinning.step]
 }
 
-function pinOf(kind: number, id: Uint8Array): RelayedPin | undefined {
+function decodePin(kind: number, id: Uint8Array): RelayedPin | undefined {
   const step = PIN_STEPS[kind - PIN_KINDS.first]
   if (step === undefined || step === 'single') return step && { step }
-  return { step, connectionId: hexOf(id) }
+  return { step, connectionId: toHex(id) }
 }
 
-function hexOf(bytes: Uint8Array): string {
+function toHex(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex')
 }
 
@@ -166,8 +173,8 @@ function hasConnectionId(kind: number): boolean {
   return kind >= PIN_KINDS.first && kind <= PIN_KINDS.over && kind !== PIN_KINDS.single
 }
 
-function traceOf(bytes: Uint8Array): SpanContext {
-  const ids = hexOf(bytes)
+function decodeTrace(bytes: Uint8Array): SpanContext {
+  const ids = toHex(bytes)
   return { traceId: ids.slice(0, 2 * TRACE_ID_BYTES), spanId: ids.slice(2 * TRACE_ID_BYTES) }
 }
 
@@ -179,38 +186,38 @@ export type PreambleProgress =
 
 /** Decodes the preamble at the start of `bytes`. The client's request follows it. */
 export function decodePreamble(bytes: Uint8Array): PreambleProgress {
-  const [version, endpoint = 0, tenant = 0, address = 0, written = 0] = bytes
-  const isTraced = (written & TRACED) !== 0
-  const isForListener = (written & FOR_LISTENER) !== 0
-  const isProxied = (written & PROXIED) !== 0
-  const kind = written & ~(TRACED | FOR_LISTENER | PROXIED | LATE_TRAILERS)
+  const [version, endpoint = 0, tenant = 0, address = 0, kindByte = 0] = bytes
+  const isTraced = (kindByte & TRACED_FLAG) !== 0
+  const isForListener = (kindByte & LISTENER_FLAG) !== 0
+  const isProxied = (kindByte & PROXY_HEADER_FLAG) !== 0
+  const kind = kindByte & ~(TRACED_FLAG | LISTENER_FLAG | PROXY_HEADER_FLAG | LATE_TRAILERS_FLAG)
   if (version !== undefined && version !== RELAY_VERSION) return { kind: 'violation' }
-  const textsEnd = HEADER_BYTES + endpoint + tenant + address
-  const idEnd = textsEnd + (hasConnectionId(kind) ? CONNECTION_ID_BYTES : 0)
+  const stringsEnd = HEADER_BYTES + endpoint + tenant + address
+  const idEnd = stringsEnd + (hasConnectionId(kind) ? CONNECTION_ID_BYTES : 0)
   const traceEnd = idEnd + (isTraced ? TRACE_BYTES : 0)
   const listenerEnd = traceEnd + (isForListener ? LISTENER_ID_BYTES : 0)
   const byteLength = listenerEnd + (isProxied ? 1 + (bytes[listenerEnd] ?? 0) : 0)
   if (bytes.length < HEADER_BYTES || bytes.length < byteLength) return { kind: 'more' }
-  const text = (start: number, length: number): string =>
+  const readString = (start: number, length: number): string =>
     Buffer.from(bytes.subarray(start, start + length)).toString('utf8')
-  const tenantId = text(HEADER_BYTES + endpoint, tenant)
+  const tenantId = readString(HEADER_BYTES + endpoint, tenant)
   if (kind === CALL_KIND) {
-    const call = { name: text(HEADER_BYTES, endpoint), callerId: tenantId }
+    const call = { name: readString(HEADER_BYTES, endpoint), callerId: tenantId }
     return { kind: 'call', call, byteLength }
   }
   const preamble = {
-    routeKey: asRouteKey(text(HEADER_BYTES, endpoint)),
+    routeKey: asRouteKey(readString(HEADER_BYTES, endpoint)),
     tenantId,
-    clientAddress: text(HEADER_BYTES + endpoint + tenant, address),
+    clientAddress: readString(HEADER_BYTES + endpoint + tenant, address),
     kind: kind === TARGET_KIND ? 'connection' : (KINDS[kind] ?? 'request'),
     hasTarget: kind === TARGET_KIND ? true : undefined,
-    pinning: pinOf(kind, bytes.subarray(textsEnd, idEnd)),
-    trace: isTraced ? traceOf(bytes.subarray(idEnd, traceEnd)) : undefined,
-    listenerId: isForListener ? hexOf(bytes.subarray(traceEnd, listenerEnd)) : undefined,
+    pinning: decodePin(kind, bytes.subarray(stringsEnd, idEnd)),
+    trace: isTraced ? decodeTrace(bytes.subarray(idEnd, traceEnd)) : undefined,
+    listenerId: isForListener ? toHex(bytes.subarray(traceEnd, listenerEnd)) : undefined,
     proxyHeader: isProxied
       ? Uint8Array.from(bytes.subarray(listenerEnd + 1, byteLength))
       : undefined,
-    hasLateTrailers: (written & LATE_TRAILERS) === 0 ? undefined : true,
+    hasLateTrailers: (kindByte & LATE_TRAILERS_FLAG) === 0 ? undefined : true,
   }
   return { kind: 'preamble', preamble, byteLength }
 }

@@ -220,7 +220,7 @@ test('RelaySessions: drain waits for the requests that other nodes relayed here'
   const happened: string[] = []
   const drained = owner.drain()
   void drained.finally(() => happened.push('drained'))
-  await eventually(() => expect(relay.leadsTo('owner')).toBe(false))
+  await eventually(() => expect(relay.hasSessionTo('owner')).toBe(false))
   expect([happened, ends]).toEqual([[], []])
   stream.reset()
   await drained
@@ -286,7 +286,7 @@ async function stalledRelay() {
 /** Simulates the keep-alive timeout, which takes 6 s. */
 function fallSilent(sessions: Iterable<{ conn }>): void {
   for (const { conn } of sessions) {
-    conn.session.fallSilent(new YamuxError('keep-alive-timeout'), performance.now())
+    conn.session.markSilent(new YamuxError('keep-alive-timeout'), performance.now())
   }
 }
 
@@ -300,13 +300,13 @@ test('RelaySessions: a dropped session keeps its streams and is replaced for new
   tunnels[0]?.data(Buffer.from('second'))
   await eventually(() => expect(events).toEqual(['silent', 'second']))
   stream?.reset()
-  await eventually(() => expect(relay.dialled.size).toBe(1))
+  await eventually(() => expect(relay.allOutgoing.size).toBe(1))
 })
 
 test('RelaySessions: an owner refuses requests that arrive on a session after an outage', async () => {
   const { owner, relay, link, tunnels, lost, request } = await stalledRelay()
   const late = request()
-  fallSilent([...owner.incoming, ...relay.dialled])
+  fallSilent([...owner.incoming, ...relay.allOutgoing])
   expect([late.events, lost]).toEqual([['silent'], ['owner']])
   link.resume()
   await eventually(() => expect(late.events).toEqual(['silent', 'refused']))
@@ -315,7 +315,7 @@ test('RelaySessions: an owner refuses requests that arrive on a session after an
 
 test('RelaySessions: a stopping node does not wait for an unresponsive session', async () => {
   const { owner, relay, events } = await stalledRelay()
-  fallSilent([...owner.incoming, ...relay.dialled])
+  fallSilent([...owner.incoming, ...relay.allOutgoing])
   relay.leave()
   expect(events).toEqual(['silent', 'session-lost'])
   owner.leave()

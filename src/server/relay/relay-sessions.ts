@@ -7,21 +7,24 @@ import {
   type MuxShared,
 } from '../../mux/mux-connection.ts'
 import type { Transport } from '../../mux/transport.ts'
-import { DisappearedClients, type ClientConnection } from '../../net/socket/disappeared-clients.ts'
+import {
+  AbandonedConnections,
+  type TrackedConnection,
+} from '../../net/socket/abandoned-connections.ts'
 import { describeError } from '../../std/errors.ts'
-import type { HeldBudget } from '../../std/held-budget.ts'
+import type { ReceiveBudget } from '../../std/receive-budget.ts'
 import { DEFAULT_SESSION_CONFIG, type SessionConfig } from '../../yamux/config.ts'
 import { YamuxError } from '../../yamux/errors.ts'
 import { GoAwayCode } from '../../yamux/frame.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
-import { DISREGARD } from '../upstreams/connection-pin.ts'
+import { NOOP_STREAM_HANDLER } from '../upstreams/connection-pin.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import { CallHandlers, type CallHandlersOptions, type CallPreamble } from '../rpc/call-handlers.ts'
 import { type RelayPreamble, encodeCallPreamble } from './preamble.ts'
 import type { RelayTracer } from './relay-span.ts'
-import { RelayUpstream, type ServiceUnreachable } from './relay-upstream.ts'
+import { RelayUpstream, type ServiceUnreachableCallback } from './relay-upstream.ts'
 import { RelayedPins } from './relayed-pins.ts'
-import { RelayedRequest, type RelayParts, type RelayWorkers } from './relayed-request.ts'
+import { RelayedRequest, type RelayDependencies, type RelayWorkers } from './relayed-request.ts'
 
 const SHARED_CONFIG = {
   ...DEFAULT_SESSION_CONFIG,
@@ -72,7 +75,7 @@ export interface RelaySessionsOptions {
    */
   readonly dial: (gossipAddress: string) => Transport
   /** The memory budget for buffered bytes. Shared with the tunnels, which also buffer responses. */
-  readonly budget: HeldBudget
+  readonly budget: ReceiveBudget
   readonly windowBytesMax: number
   /** How long a session keeps its streams open while the peer is unresponsive. */
   readonly outageTimeoutMs: number
@@ -87,8 +90,8 @@ export interface RelaySessionsOptions {
 }
 
 /** Access to the other processes of a node with workers. A peer may relay to any worker. */
-export interface OtherWorkers extends Pick<CallHandlersOptions, 'forwardCall' | 'askWorkers'> {
-  readonly choice?: RelayWorkers['choice'] | undefined
+export interface OtherWorkers extends Pick<CallHandlersOptions, 'forwardCall' | 'callWorkers'> {
+  readonly selector?: RelayWorkers['choice'] | undefined
 }
 
 /**
@@ -106,21 +109,21 @@ export class RelaySessions {
    * All outgoing sessions: those in `outgoing`, plus replaced ones that are still finishing their
    * streams.
    */
-  private readonly dialled = new Set<OutgoingSession>()
+  private readonly allOutgoing = new Set<OutgoingSession>()
   private readonly incoming = new Set<IncomingSession>()
   /** The TCP and upgraded connections that peers have relayed here. */
-  private readonly connections = new DisappearedClients<ClientConnection>()
+  private readonly connections = new AbandonedConnections<TrackedConnection>()
   /** The dependencies for requests relayed by other nodes. */
-  private readonly forNodes: RelayParts
+  private readonly nodeDependencies: RelayDependencies
   /**
    * The dependencies for requests relayed by other local workers, which are not forwarded again.
    */
-  private readonly forWorkers: RelayParts
+  private readonly workerDependencies: RelayDependencies
   private readonly lostWatchers: ((nodeId: string) => void)[] = []
   /** Set to 0 once the node is shutting down. */
   private outageTimeoutMs: number
   private isLeaving = false
-  private emptied: (() => void) | undefined
+  private onDrained: (() => void) | undefined
 
   constructor(options: RelaySessionsOptions) {
     this.options = options
@@ -133,26 +136,27 @@ export class RelaySessions {
       'piko_upstreams_relayed_requests_total',
       'Requests and connections that other nodes relayed to this one.',
     )
-    const choice = workers?.choice
-    const open = (worker: RelayPeer): Stream | undefined => this.openStream(worker, DISREGARD)
-    this.forNodes = { ...shared, received, workers: choice && { choice, open } }
+    const choice = workers?.selector
+    const open = (worker: RelayPeer): Stream | undefined =>
+      this.openStream(worker, NOOP_STREAM_HANDLER)
+    this.nodeDependencies = { ...shared, received, workers: choice && { choice, open } }
     const fromWorkers =
       choice &&
       metrics.counter(
         'piko_workers_relayed_requests_total',
         'Requests and connections that one worker of this node forwarded to another.',
       )
-    this.forWorkers = { ...shared, received: fromWorkers, workers: undefined }
+    this.workerDependencies = { ...shared, received: fromWorkers, workers: undefined }
   }
 
   /** The number of requests and connections that peers have relayed to this node. */
   get receivedCount(): number {
-    return this.forNodes.received?.value ?? 0
+    return this.nodeDependencies.received?.value ?? 0
   }
 
   /** Calls `watcher` whenever a session to a peer breaks, stops responding or cannot be opened. */
-  watchLost(lost: (nodeId: string) => void): void {
-    this.lostWatchers.push(lost)
+  watchLost(watcher: (nodeId: string) => void): void {
+    this.lostWatchers.push(watcher)
   }
 
   /** Returns the number of in-flight requests and connections to a peer. */
@@ -161,7 +165,7 @@ export class RelaySessions {
   }
 
   /** Whether a usable session to the peer already exists. */
-  leadsTo(nodeId: string): boolean {
+  hasSessionTo(nodeId: string): boolean {
     return this.outgoing.get(nodeId)?.conn.session.canOpen === true
   }
 
@@ -169,9 +173,9 @@ export class RelaySessions {
   upstream(
     peer: RelayPeer,
     preamble: RelayPreamble,
-    serviceUnreachable: ServiceUnreachable,
+    serviceUnreachable: ServiceUnreachableCallback,
   ): RelayUpstream {
-    return new RelayUpstream(this.sessionTo(peer), preamble, serviceUnreachable)
+    return new RelayUpstream(this.getOrCreateSession(peer), preamble, serviceUnreachable)
   }
 
   /** Opens an RPC stream to the peer. Returns undefined if the session accepts no more streams. */
@@ -182,17 +186,17 @@ export class RelaySessions {
   }
 
   private openStream(peer: RelayPeer, handler: StreamHandler): Stream | undefined {
-    return this.sessionTo(peer).conn.open(handler)
+    return this.getOrCreateSession(peer).conn.open(handler)
   }
 
   /** Accepts a session that a peer has opened. */
   accept(transport: Transport): void {
-    this.begin(transport, this.forNodes)
+    this.startIncomingSession(transport, this.nodeDependencies)
   }
 
   /** Accepts a session from another local worker. Its requests are not forwarded again. */
   acceptWorker(transport: Transport): void {
-    this.begin(transport, this.forWorkers)
+    this.startIncomingSession(transport, this.workerDependencies)
   }
 
   /**
@@ -200,7 +204,7 @@ export class RelaySessions {
    */
   drop(nodeId: string): void {
     const error = new YamuxError('closed', 'the node is gone')
-    this.outgoing.get(nodeId)?.conn.session.fallSilent(error, performance.now())
+    this.outgoing.get(nodeId)?.conn.session.markSilent(error, performance.now())
   }
 
   /**
@@ -209,7 +213,7 @@ export class RelaySessions {
   leave(): void {
     this.connections.start()
     this.outageTimeoutMs = 0
-    for (const { conn } of [...this.incoming, ...this.dialled]) conn.session.endAtSilence()
+    for (const { conn } of [...this.incoming, ...this.allOutgoing]) conn.session.endAtSilence()
   }
 
   /**
@@ -221,7 +225,7 @@ export class RelaySessions {
     this.isLeaving = true
     if (this.incoming.size === 0) return
     const done = new Promise<void>((resolve) => {
-      this.emptied = resolve
+      this.onDrained = resolve
     })
     for (const { conn } of this.incoming) conn.goAway()
     await done
@@ -229,33 +233,37 @@ export class RelaySessions {
 
   close(): void {
     this.connections.stop()
-    for (const { conn } of [...this.incoming, ...this.dialled]) {
+    for (const { conn } of [...this.incoming, ...this.allOutgoing]) {
       conn.close(GoAwayCode.normal, new YamuxError('closed'))
     }
   }
 
-  private begin(transport: Transport, parts: RelayParts): void {
+  private startIncomingSession(transport: Transport, dependencies: RelayDependencies): void {
     const { runtime, budget, windowBytesMax, limited } = this.options
     const { outageTimeoutMs } = this
     const session = new IncomingSession(
       transport,
       { runtime, config: { ...OWNER_CONFIG, budget, windowBytesMax, outageTimeoutMs } },
       {
-        relayed: (stream) => void new RelayedRequest(stream, parts),
+        relayed: (stream) => void new RelayedRequest(stream, dependencies),
         limited,
-        closed: (closed) => this.incomingClosed(closed),
+        closed: (closed) => this.handleIncomingClosed(closed),
       },
     )
     this.incoming.add(session)
     if (this.isLeaving) session.conn.goAway()
   }
 
-  private sessionTo(peer: RelayPeer): OutgoingSession {
-    const known = this.outgoing.get(peer.id)
-    if (known !== undefined && known.address === peer.gossipAddress && !known.conn.session.peerGone)
-      return known
+  private getOrCreateSession(peer: RelayPeer): OutgoingSession {
+    const existing = this.outgoing.get(peer.id)
+    if (
+      existing !== undefined &&
+      existing.address === peer.gossipAddress &&
+      !existing.conn.session.peerGone
+    )
+      return existing
     const { runtime, budget, windowBytesMax, dial, limited, logger } = this.options
-    const ofPeer = {
+    const peerConfig = {
       peerReadsEnded: peer.features.has('ends-in-order'),
       peerReadsResetCodes: peer.features.has('reset-codes'),
       outageTimeoutMs: peer.features.has('outlasts-outages') ? this.outageTimeoutMs : 0,
@@ -265,49 +273,49 @@ export class RelaySessions {
       {
         transport: dial(peer.gossipAddress),
         runtime,
-        config: { ...DIALER_CONFIG, budget, windowBytesMax, ...ofPeer },
+        config: { ...DIALER_CONFIG, budget, windowBytesMax, ...peerConfig },
       },
       {
         limited,
-        silent: (silent, cause) => this.outgoingSilent(silent, cause),
+        silent: (silent, cause) => this.handleOutgoingSilent(silent, cause),
         resumed: () => logger.info('relay session responds again', { 'node-id': peer.id }),
-        closed: (closed, error) => this.outgoingClosed(closed, error),
+        closed: (closed, error) => this.handleOutgoingClosed(closed, error),
       },
     )
-    this.dialled.add(session)
+    this.allOutgoing.add(session)
     this.outgoing.set(peer.id, session)
     return session
   }
 
-  private incomingClosed(session: IncomingSession): void {
+  private handleIncomingClosed(session: IncomingSession): void {
     this.incoming.delete(session)
-    if (this.incoming.size === 0) this.emptied?.()
+    if (this.incoming.size === 0) this.onDrained?.()
   }
 
-  private outgoingSilent(session: OutgoingSession, cause: YamuxError): void {
-    const about = { 'node-id': session.nodeId, streams: session.conn.session.streamCount }
-    this.options.logger.warn('relay session silent', about)
-    this.stopUsing(session, cause)
+  private handleOutgoingSilent(session: OutgoingSession, cause: YamuxError): void {
+    const logFields = { 'node-id': session.nodeId, streams: session.conn.session.streamCount }
+    this.options.logger.warn('relay session silent', logFields)
+    this.retireSession(session, cause)
   }
 
-  private outgoingClosed(session: OutgoingSession, error: YamuxError): void {
-    this.dialled.delete(session)
-    this.stopUsing(session, error)
-    if (isExpected(session, error)) return
-    const about = { 'node-id': session.nodeId, reason: describeError(error) }
-    this.options.logger.warn('relay session lost', about)
+  private handleOutgoingClosed(session: OutgoingSession, error: YamuxError): void {
+    this.allOutgoing.delete(session)
+    this.retireSession(session, error)
+    if (isExpectedClose(session, error)) return
+    const logFields = { 'node-id': session.nodeId, reason: describeError(error) }
+    this.options.logger.warn('relay session lost', logFields)
   }
 
-  private stopUsing(session: OutgoingSession, error: YamuxError): void {
+  private retireSession(session: OutgoingSession, error: YamuxError): void {
     const { nodeId } = session
     if (this.outgoing.get(nodeId) !== session) return
     this.outgoing.delete(nodeId)
-    if (!isExpected(session, error)) for (const lost of this.lostWatchers) lost(nodeId)
+    if (!isExpectedClose(session, error)) for (const watcher of this.lostWatchers) watcher(nodeId)
   }
 }
 
 /** Whether the close was expected: this node closed the session, or the peer had sent a GoAway. */
-function isExpected({ conn }: OutgoingSession, error: YamuxError): boolean {
+function isExpectedClose({ conn }: OutgoingSession, error: YamuxError): boolean {
   return error.code === 'closed' || conn.session.peerGone
 }
 
@@ -391,7 +399,7 @@ class OutgoingSession implements MuxConnectionHandler {
 
   /** The peer is shutting down. In-flight requests finish, and nothing more is relayed to it. */
   peerGoAway(): void {
-    this.endWhenIdle()
+    this.closeWhenIdle()
   }
 
   silent(cause: YamuxError): void {
@@ -400,7 +408,7 @@ class OutgoingSession implements MuxConnectionHandler {
 
   resumed(): void {
     this.handler.resumed()
-    this.endWhenIdle()
+    this.closeWhenIdle()
   }
 
   gaveUp(error: YamuxError): void {
@@ -412,7 +420,7 @@ class OutgoingSession implements MuxConnectionHandler {
     this.handler.closed(this, error)
   }
 
-  private endWhenIdle(): void {
+  private closeWhenIdle(): void {
     this.conn.whenIdle(() => this.conn.close(GoAwayCode.normal, new YamuxError('closed')))
   }
 }

@@ -2,7 +2,7 @@ import type { RouteKey } from '../../cluster/route-key.ts'
 import { epochOffsetMs, newSpanId, type SpanSink } from '../../tracing/span.ts'
 import type { SpanContext } from '../../tracing/trace-context.ts'
 import type { StreamHandler } from '../../yamux/session.ts'
-import { shownName } from '../tenants/route-key.ts'
+import { displayName } from '../tenants/route-key.ts'
 
 /** Starts spans for the traced requests that peers relay to this node. */
 export class RelayTracer {
@@ -14,10 +14,10 @@ export class RelayTracer {
     this.spans = spans
   }
 
-  begin(cause: SpanContext, routeKey: RouteKey): RelaySpan {
-    return new RelaySpan(cause, this.spans, {
+  startSpan(parent: SpanContext, routeKey: RouteKey): RelaySpan {
+    return new RelaySpan(parent, this.spans, {
       'piko.node': this.nodeId,
-      'piko.endpoint': shownName(routeKey),
+      'piko.endpoint': displayName(routeKey),
     })
   }
 }
@@ -30,19 +30,19 @@ export class RelaySpan {
   private readonly attributes: Readonly<Record<string, string>>
   private readonly offsetMs = epochOffsetMs()
   private readonly startMs = performance.now()
-  private isOver = false
+  private hasEnded = false
 
-  constructor(cause: SpanContext, spans: SpanSink, attributes: Readonly<Record<string, string>>) {
-    this.context = { traceId: cause.traceId, spanId: newSpanId() }
-    this.parentId = cause.spanId
+  constructor(parent: SpanContext, spans: SpanSink, attributes: Readonly<Record<string, string>>) {
+    this.context = { traceId: parent.traceId, spanId: newSpanId() }
+    this.parentId = parent.spanId
     this.spans = spans
     this.attributes = attributes
   }
 
   /** Ends the span. Later calls are ignored. */
-  ended(error?: string): void {
-    if (this.isOver) return
-    this.isOver = true
+  end(error?: string): void {
+    if (this.hasEnded) return
+    this.hasEnded = true
     const { context, parentId, offsetMs, startMs, attributes } = this
     this.spans.add({
       ...context,
@@ -57,17 +57,17 @@ export class RelaySpan {
   }
 
   /** Wraps a stream handler so that the span ends when the stream does. */
-  until(handler: StreamHandler): StreamHandler {
+  wrapHandler(handler: StreamHandler): StreamHandler {
     return {
       data: (bytes) => handler.data(bytes),
       end: () => {
         handler.end()
-        this.ended()
+        this.end()
       },
       drain: () => handler.drain(),
       reset: (error) => {
         handler.reset(error)
-        this.ended(error.message)
+        this.end(error.message)
       },
     }
   }

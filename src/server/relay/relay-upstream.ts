@@ -8,7 +8,7 @@ import { encodePreamble, RelayVerdict, type RelayPreamble } from './preamble.ts'
  * Called when an upstream on the peer cannot reach its service. `hasSibling` says whether the peer
  * has other upstreams to try.
  */
-export type ServiceUnreachable = (hasSibling: boolean) => void
+export type ServiceUnreachableCallback = (hasSibling: boolean) => void
 
 /**
  * An upstream that relays the request to a peer that owns the endpoint. A TCP connection counts as
@@ -19,17 +19,17 @@ export class RelayUpstream implements Upstream {
   readonly nodeId: string
   private readonly conn: MuxConnection
   private readonly preamble: RelayPreamble
-  private readonly serviceUnreachable: ServiceUnreachable
+  private readonly onServiceUnreachable: ServiceUnreachableCallback
 
   constructor(
     { nodeId, conn }: { readonly nodeId: string; readonly conn: MuxConnection },
     preamble: RelayPreamble,
-    serviceUnreachable: ServiceUnreachable,
+    onServiceUnreachable: ServiceUnreachableCallback,
   ) {
     this.nodeId = nodeId
     this.conn = conn
     this.preamble = preamble
-    this.serviceUnreachable = serviceUnreachable
+    this.onServiceUnreachable = onServiceUnreachable
   }
 
   get canOpen(): boolean {
@@ -41,7 +41,7 @@ export class RelayUpstream implements Upstream {
   }
 
   open(handler: StreamHandler): Stream | undefined {
-    const response = new RelayedResponse(handler, this.serviceUnreachable)
+    const response = new RelayedResponse(handler, this.onServiceUnreachable)
     const stream = this.conn.open(response)
     if (stream === undefined) return undefined
     response.stream = stream
@@ -56,14 +56,14 @@ const REASON_BYTES_MAX = 255
 /** Strips the verdict byte from a relayed response, then hands the stream to the real handler. */
 class RelayedResponse implements StreamHandler {
   private readonly handler: StreamHandler
-  private readonly serviceUnreachable: ServiceUnreachable
+  private readonly onServiceUnreachable: ServiceUnreachableCallback
   stream: Stream | undefined
   /** A refusal verdict, followed by as much of its reason as has arrived. */
   private refusal: Buffer | undefined
 
-  constructor(handler: StreamHandler, serviceUnreachable: ServiceUnreachable) {
+  constructor(handler: StreamHandler, onServiceUnreachable: ServiceUnreachableCallback) {
     this.handler = handler
-    this.serviceUnreachable = serviceUnreachable
+    this.onServiceUnreachable = onServiceUnreachable
   }
 
   data(bytes: Uint8Array): void {
@@ -71,7 +71,7 @@ class RelayedResponse implements StreamHandler {
     if (this.refusal !== undefined || bytes[0] !== RelayVerdict.taken) {
       stream.consumed(bytes.length)
       this.refusal = Buffer.concat([this.refusal ?? Buffer.alloc(0), bytes])
-      if (this.refusal.length > 1 + REASON_BYTES_MAX) this.refused(this.refusal)
+      if (this.refusal.length > 1 + REASON_BYTES_MAX) this.handleRefusal(this.refusal)
       return
     }
     stream.attach(this.handler)
@@ -82,7 +82,7 @@ class RelayedResponse implements StreamHandler {
 
   end(): void {
     if (this.refusal === undefined) this.handler.end()
-    else this.refused(this.refusal)
+    else this.handleRefusal(this.refusal)
   }
 
   drain(): void {
@@ -91,19 +91,19 @@ class RelayedResponse implements StreamHandler {
 
   silent(error: YamuxError): void {
     if (this.refusal === undefined) this.handler.silent?.(error)
-    else this.refused(this.refusal)
+    else this.handleRefusal(this.refusal)
   }
 
   reset(error: YamuxError): void {
     if (this.refusal === undefined) this.handler.reset(error)
-    else this.refused(this.refusal)
+    else this.handleRefusal(this.refusal)
   }
 
   /**
    * Reports a refusal. The request was not processed, so it can be retried elsewhere regardless of
    * its method.
    */
-  private refused(refusal: Buffer): void {
+  private handleRefusal(refusal: Buffer): void {
     this.stream?.reset()
     const [verdict] = refusal
     const reason = refusal.toString('latin1', 1, 1 + REASON_BYTES_MAX)
@@ -112,7 +112,7 @@ class RelayedResponse implements StreamHandler {
     }
     const hasSibling = verdict === RelayVerdict.sibling
     const isDeclined = hasSibling || verdict === RelayVerdict.declined
-    if (isDeclined) this.serviceUnreachable(hasSibling)
+    if (isDeclined) this.onServiceUnreachable(hasSibling)
     this.handler.reset(
       isDeclined
         ? new YamuxError('declined', reason === '' ? undefined : reason)

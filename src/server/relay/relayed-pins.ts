@@ -1,4 +1,4 @@
-import { endPin, keepsClientsApart } from '../upstreams/connection-pin.ts'
+import { endPin, isolatesClients } from '../upstreams/connection-pin.ts'
 import type { LocalUpstream } from '../upstreams/upstream.ts'
 import type { RelayedPin } from './preamble.ts'
 
@@ -17,13 +17,13 @@ export class RelayedPins {
   private readonly byTunnel = new WeakMap<LocalUpstream, Set<string>>()
 
   /** Returns a predicate for the tunnels that may receive a request with this pinning state. */
-  fitFor({ step, connectionId }: RelayedPin): (upstream: LocalUpstream) => boolean {
-    if (step === 'first' || step === 'single') return ({ agent }) => keepsClientsApart(agent)
+  createFilter({ step, connectionId }: RelayedPin): (upstream: LocalUpstream) => boolean {
+    if (step === 'first' || step === 'single') return ({ agent }) => isolatesClients(agent)
     return (upstream) => this.byTunnel.get(upstream)?.has(connectionId) === true
   }
 
   /** Pins a client connection to the tunnel that its request was sent on. */
-  began(upstream: LocalUpstream, connectionId: string): void {
+  pin(upstream: LocalUpstream, connectionId: string): void {
     const ids = this.byTunnel.get(upstream) ?? new Set()
     this.byTunnel.set(upstream, ids.add(connectionId))
     if (ids.size <= PER_TUNNEL_MAX) return
@@ -31,7 +31,7 @@ export class RelayedPins {
   }
 
   /** Releases the pin of a client connection that has closed. */
-  ended(upstream: LocalUpstream, connectionId: string): void {
+  unpin(upstream: LocalUpstream, connectionId: string): void {
     this.byTunnel.get(upstream)?.delete(connectionId)
     if (upstream.agent.features.has('connection-id')) endPin(upstream, connectionId)
   }

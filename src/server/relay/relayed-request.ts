@@ -1,8 +1,11 @@
-import { TRACE_FIELD } from '../../protocol/header-fields.ts'
+import { TRACE_HEADER } from '../../protocol/piko-headers.ts'
 import type { Counter } from '../../metrics/counter.ts'
 import { spliceStreams } from '../../mux/stream-splice.ts'
-import type { ClientConnection, DisappearedClients } from '../../net/socket/disappeared-clients.ts'
-import { formatTraceparent, type SpanContext, withField } from '../../tracing/trace-context.ts'
+import type {
+  TrackedConnection,
+  AbandonedConnections,
+} from '../../net/socket/abandoned-connections.ts'
+import { formatTraceparent, type SpanContext, withHeader } from '../../tracing/trace-context.ts'
 import type { ClusterNode } from '../../cluster/node.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
@@ -23,11 +26,11 @@ import type { RelayTracer } from './relay-span.ts'
 import type { RelayedPins } from './relayed-pins.ts'
 
 /** The node components needed to serve relayed requests. */
-export interface RelayParts {
+export interface RelayDependencies {
   readonly upstreams: EndpointRegistry
   readonly pins: RelayedPins
   /** Tracks relayed TCP and upgraded connections. */
-  readonly connections: DisappearedClients<ClientConnection>
+  readonly connections: AbandonedConnections<TrackedConnection>
   readonly tracer: RelayTracer | undefined
   /** Counts relayed requests and connections, excluding RPCs. */
   readonly received: Counter | undefined
@@ -42,7 +45,7 @@ export interface RelayWorkers {
     /** Returns the worker to forward a request to, or undefined to handle it in this process. */
     workerFor(preamble: RelayPreamble): ClusterNode | undefined
     /** Whether another worker has a healthy upstream for the endpoint. */
-    hasSound(routeKey: RouteKey): boolean
+    hasHealthyUpstream(routeKey: RouteKey): boolean
     /** Records that a worker's upstreams could not reach their service. */
     declined(worker: ClusterNode, routeKey: RouteKey): void
   }
@@ -59,37 +62,41 @@ export interface RelayWorkers {
  */
 export class RelayedRequest implements StreamHandler {
   private readonly relay: Stream
-  private readonly parts: RelayParts
-  private held = Buffer.alloc(0)
+  private readonly dependencies: RelayDependencies
+  private buffered = Buffer.alloc(0)
   /** Set while waiting for the first bytes of the request that follows the preamble. */
   private preamble: RelayPreamble | undefined
 
-  constructor(relay: Stream, parts: RelayParts) {
+  constructor(relay: Stream, dependencies: RelayDependencies) {
     this.relay = relay
-    this.parts = parts
+    this.dependencies = dependencies
     relay.attach(this)
   }
 
   data(bytes: Uint8Array): void {
-    this.held = Buffer.concat([this.held, bytes])
-    if (this.preamble !== undefined) return this.handOverWithStart(this.preamble)
-    const progress = decodePreamble(this.held)
+    this.buffered = Buffer.concat([this.buffered, bytes])
+    if (this.preamble !== undefined) return this.dispatchWhenReady(this.preamble)
+    const progress = decodePreamble(this.buffered)
     if (progress.kind === 'preamble') {
       const { preamble, byteLength } = progress
-      this.parts.received?.inc()
+      this.dependencies.received?.inc()
       this.relay.client = preamble.clientAddress
-      if (this.passOn(preamble)) return
+      if (this.forwardToWorker(preamble)) return
       this.relay.consumed(byteLength)
-      this.held = this.held.subarray(byteLength)
-      if (preamble.pinning?.step === 'over') return this.endPin(preamble)
+      this.buffered = this.buffered.subarray(byteLength)
+      if (preamble.pinning?.step === 'over') return this.releasePin(preamble)
       if (preamble.pinning === undefined && preamble.kind !== 'request')
-        return this.handOver(preamble)
+        return this.dispatch(preamble)
       this.preamble = preamble
-      this.handOverWithStart(preamble)
+      this.dispatchWhenReady(preamble)
     } else if (progress.kind === 'call') {
       this.relay.consumed(progress.byteLength)
-      this.parts.calls.accept(this.relay, progress.call, this.held.subarray(progress.byteLength))
-    } else if (progress.kind === 'violation' || this.held.length > PREAMBLE_BYTES_MAX) {
+      this.dependencies.calls.accept(
+        this.relay,
+        progress.call,
+        this.buffered.subarray(progress.byteLength),
+      )
+    } else if (progress.kind === 'violation' || this.buffered.length > PREAMBLE_BYTES_MAX) {
       this.relay.reset()
     }
   }
@@ -107,8 +114,8 @@ export class RelayedRequest implements StreamHandler {
   }
 
   /** Forwards the request to another worker if one should handle it. Returns whether it did. */
-  private passOn(preamble: RelayPreamble): boolean {
-    const { workers } = this.parts
+  private forwardToWorker(preamble: RelayPreamble): boolean {
+    const { workers } = this.dependencies
     const worker = workers?.choice.workerFor(preamble)
     const stream = worker && workers?.open(worker)
     if (workers === undefined || worker === undefined || stream === undefined) return false
@@ -127,7 +134,7 @@ export class RelayedRequest implements StreamHandler {
       drain: () => fromB.drain(),
       reset: (error) => fromB.reset(error),
     })
-    fromA.data(this.held)
+    fromA.data(this.buffered)
     return true
   }
 
@@ -135,50 +142,54 @@ export class RelayedRequest implements StreamHandler {
   private hasSibling({ routeKey, pinning, listenerId }: RelayPreamble): boolean {
     // A pinned connection is bound to one tunnel, and a sticky session to one listener.
     if (pinning?.step === 'pinned' || listenerId !== undefined) return false
-    const { upstreams, workers } = this.parts
-    return upstreams.pick(routeKey) !== undefined || workers?.choice.hasSound(routeKey) === true
+    const { upstreams, workers } = this.dependencies
+    return (
+      upstreams.pick(routeKey) !== undefined ||
+      workers?.choice.hasHealthyUpstream(routeKey) === true
+    )
   }
 
-  private handOver(preamble: RelayPreamble): void {
+  private dispatch(preamble: RelayPreamble): void {
     const { routeKey, kind, pinning, trace, proxyHeader, hasTarget } = preamble
-    const span = trace === undefined ? undefined : this.parts.tracer?.begin(trace, routeKey)
+    const span =
+      trace === undefined ? undefined : this.dependencies.tracer?.startSpan(trace, routeKey)
     const response = new FirstResponse(this.relay, {
       kind,
-      start: this.held,
+      start: this.buffered,
       hasSibling: () => this.hasSibling(preamble),
-      connections: this.parts.connections,
+      connections: this.dependencies.connections,
       span,
     })
     const upstreams = { pick: () => this.pick(preamble) }
-    const request = { kind, namedAddress: preamble.clientAddress, proxyHeader, hasTarget }
+    const request = { kind, clientIp: preamble.clientAddress, proxyHeader, hasTarget }
     const opened = openStream(upstreams.pick(), upstreams, request, response)
     if (opened === undefined) {
-      span?.ended('no upstream takes the request')
+      span?.end('no upstream takes the request')
       return refuse(this.relay, RelayVerdict.refused)
     }
     if ('forbidden' in opened) {
-      span?.ended(opened.forbidden)
+      span?.end(opened.forbidden)
       return refuse(this.relay, RelayVerdict.forbidden, opened.forbidden)
     }
     const { stream, upstream } = opened
-    const cause = kind === 'request' ? (span?.context ?? trace) : undefined
-    response.join(stream, this.requestFor(upstream, stream, { pinning, cause }), {
+    const parentSpan = kind === 'request' ? (span?.context ?? trace) : undefined
+    response.splice(stream, this.injectAgentHeaders(upstream, stream, { pinning, parentSpan }), {
       upstream,
-      makesPlain: preamble.hasLateTrailers === true && upstream.readsLateTrailers !== true,
+      stripsLateTrailers: preamble.hasLateTrailers === true && upstream.readsLateTrailers !== true,
     })
   }
 
   private pick({ routeKey, pinning, listenerId }: RelayPreamble): LocalUpstream | undefined {
-    const { upstreams, pins } = this.parts
-    if (pinning !== undefined) return upstreams.pickFit(routeKey, pins.fitFor(pinning))
+    const { upstreams, pins } = this.dependencies
+    if (pinning !== undefined) return upstreams.pickMatching(routeKey, pins.createFilter(pinning))
     if (listenerId !== undefined) return upstreams.pickListener(routeKey, listenerId)
     return upstreams.pick(routeKey) ?? upstreams.pickEjected(routeKey)
   }
 
-  private endPin(preamble: RelayPreamble): void {
+  private releasePin(preamble: RelayPreamble): void {
     const upstream = this.pick(preamble)
     if (upstream !== undefined)
-      this.parts.pins.ended(upstream, preamble.pinning?.connectionId ?? '')
+      this.dependencies.pins.unpin(upstream, preamble.pinning?.connectionId ?? '')
     refuse(this.relay, RelayVerdict.refused)
   }
 
@@ -186,36 +197,37 @@ export class RelayedRequest implements StreamHandler {
    * Dispatches the request once its method has arrived, or its whole request line if headers for
    * the agent must be inserted after it.
    */
-  private handOverWithStart(preamble: RelayPreamble): void {
-    const getsFields = preamble.pinning !== undefined || preamble.trace !== undefined
-    if (getsFields ? this.held.includes('\r\n') : this.held.length > 0) this.handOver(preamble)
+  private dispatchWhenReady(preamble: RelayPreamble): void {
+    const needsHeaders = preamble.pinning !== undefined || preamble.trace !== undefined
+    if (needsHeaders ? this.buffered.includes('\r\n') : this.buffered.length > 0)
+      this.dispatch(preamble)
   }
 
   /** Inserts any headers for the agent, and returns the request bytes that remain to be spliced. */
-  private requestFor(
+  private injectAgentHeaders(
     upstream: LocalUpstream,
     tunnel: Stream,
-    { pinning, cause }: FieldsForAgent,
+    { pinning, parentSpan }: AgentHeaders,
   ): Uint8Array {
-    const { held } = this
+    const { buffered } = this
     const connectionId = pinning?.connectionId
-    if (connectionId !== undefined) this.parts.pins.began(upstream, connectionId)
-    const namesConnection =
+    if (connectionId !== undefined) this.dependencies.pins.pin(upstream, connectionId)
+    const sendsConnectionId =
       connectionId !== undefined && upstream.agent.features.has('connection-id')
-    const namesCause = cause !== undefined && upstream.readsTrace === true
-    if (!namesConnection && !namesCause) return held
-    const lineEnd = held.indexOf('\r\n') + 2
-    let line = held.toString('latin1', 0, lineEnd)
-    if (namesCause) line = withField(line, TRACE_FIELD, formatTraceparent(cause))
-    if (namesConnection) line = withConnectionId(line, connectionId)
+    const sendsTraceparent = parentSpan !== undefined && upstream.readsTrace === true
+    if (!sendsConnectionId && !sendsTraceparent) return buffered
+    const lineEnd = buffered.indexOf('\r\n') + 2
+    let line = buffered.toString('latin1', 0, lineEnd)
+    if (sendsTraceparent) line = withHeader(line, TRACE_HEADER, formatTraceparent(parentSpan))
+    if (sendsConnectionId) line = withConnectionId(line, connectionId)
     tunnel.write(Buffer.from(line, 'latin1'))
     this.relay.consumed(lineEnd)
-    return held.subarray(lineEnd)
+    return buffered.subarray(lineEnd)
   }
 }
 
-interface FieldsForAgent {
+interface AgentHeaders {
   readonly pinning: RelayedPin | undefined
   /** The parent span for the agent's spans. */
-  readonly cause: SpanContext | undefined
+  readonly parentSpan: SpanContext | undefined
 }

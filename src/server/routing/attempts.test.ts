@@ -10,11 +10,11 @@ import { asRouteKey } from '../../cluster/route-key.ts'
 import type { LocalReply } from '../../net/http/local-reply.ts'
 import type { YamuxErrorCode } from '../../yamux/errors.ts'
 import { PinnedConnection, PinnedRequest } from '../upstreams/connection-pin.ts'
-import { ByteRate } from '../upstreams/rate-limiter.ts'
+import { BandwidthLimiter } from '../upstreams/bandwidth-limiter.ts'
 import { Attempts, type Route } from './attempts.ts'
 import type { ClientExchange } from './client-exchange.ts'
 
-const OK = { minorVersion: 1, status: 200, reason: 'OK', fields: [] } as const
+const OK = { minorVersion: 1, status: 200, reason: 'OK', headers: [] } as const
 
 const TIMEOUT_MS = 10_000
 const HEAD = 'GET / HTTP/1.1\r\nHost: e\r\n\r\n'
@@ -30,13 +30,13 @@ afterEach(() => {
 })
 
 /** An exchange that writes only the head, and records its calls. */
-class NotingCarrier implements ClientExchange {
+class RecordingExchange implements ClientExchange {
   readonly attempts: Attempts
   readonly calls: string[] = []
   readonly replies: LocalReply[] = []
   canRewind = true
   status = 0
-  readonly responseFields = []
+  readonly responseHeaders = []
   readonly requestBytes = 0
   readonly responseBytes = 0
 
@@ -50,7 +50,7 @@ class NotingCarrier implements ClientExchange {
     }
     this.attempts = new Attempts(this, {
       shared: port,
-      request: { ...request, isNamedByHost: true, isTcp: false, body: 'none', fields: [] },
+      request: { ...request, isNamedByHost: true, isTcp: false, body: 'none', headers: [] },
       timeoutMs,
       release: () => this.calls.push('release'),
     })
@@ -66,7 +66,7 @@ class NotingCarrier implements ClientExchange {
     this.status = reply.status
     this.replies.push(reply)
   }
-  breakOff = (): void => void this.calls.push('broken off')
+  abortResponse = (): void => void this.calls.push('broken off')
   data = (): void => this.attempts.received()
   end = (): void => {}
   drain = (): void => {}
@@ -80,7 +80,7 @@ function started(
   route: Partial<Route> = {},
 ) {
   const port = new FakePort(...picks)
-  const exchange = new NotingCarrier(port, options)
+  const exchange = new RecordingExchange(port, options)
   exchange.attempts.start(routeTo(HEAD, route))
   return { port, exchange, attempts: exchange.attempts }
 }
@@ -109,7 +109,7 @@ test('Attempts: gives up after a bounded number of upstreams that cannot open a 
 })
 
 test('Attempts: charges request bytes to the bandwidth limit', () => {
-  const rate = new ByteRate(10)
+  const rate = new BandwidthLimiter(10)
   const upstream = fakeUpstream()
   started([upstream], {}, { rate })
   expect(upstream.stream.written).toBe(HEAD)
@@ -134,13 +134,16 @@ describe('retries of unprocessed or idempotent requests', () => {
     ['POST', 'reset', false],
     ['PATCH', 'session-lost', false],
   ]
-  test.each(CASES)('Attempts: %s is retried after the error %s: %s', (method, code, isSentAgain) => {
-    const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
-    const { exchange } = started([first, second], { method })
-    first.stream.fail(code)
-    expect(second.streams.length).toBe(isSentAgain ? 1 : 0)
-    expect(exchange.replies.length).toBe(isSentAgain ? 0 : 1)
-  })
+  test.each(CASES)(
+    'Attempts: %s is retried after the error %s: %s',
+    (method, code, isSentAgain) => {
+      const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
+      const { exchange } = started([first, second], { method })
+      first.stream.fail(code)
+      expect(second.streams.length).toBe(isSentAgain ? 1 : 0)
+      expect(exchange.replies.length).toBe(isSentAgain ? 0 : 1)
+    },
+  )
 })
 
 test('Attempts: does not retry once a response byte has arrived', () => {
@@ -202,7 +205,7 @@ describe('waiting for an endpoint', () => {
   test('Attempts: holds a request for an endpoint that recently had an upstream', () => {
     const port = new FakePort(undefined)
     port.disappeared = true
-    const exchange = new NotingCarrier(port)
+    const exchange = new RecordingExchange(port)
     exchange.attempts.start(routeTo(HEAD))
     const upstream = fakeUpstream()
     vi.advanceTimersByTime(HOLD_MS - 1)
@@ -266,7 +269,7 @@ describe('waiting for an endpoint', () => {
   test('Attempts: does not hold a request again after its hold deadline', () => {
     const port = new FakePort(undefined)
     port.disappeared = true
-    const exchange = new NotingCarrier(port)
+    const exchange = new RecordingExchange(port)
     exchange.attempts.start(routeTo(HEAD))
     vi.advanceTimersByTime(HOLD_MS - 1)
     const upstream = fakeUpstream()
@@ -300,12 +303,12 @@ describe('connection-based authentication', () => {
     pinnedRequest.picked = { kind: 'node', nodeId: 'n3' }
     const upstream = fakeUpstream()
     started([upstream], {}, { pinning: pinnedRequest })
-    expect(client.pinOf(asRouteKey('e'))).toEqual({ kind: 'node', nodeId: 'n3' })
+    expect(client.getPin(asRouteKey('e'))).toEqual({ kind: 'node', nodeId: 'n3' })
   })
 
   test('Attempts: adds the connection id header for upstreams that support it', () => {
     const { pinning: pinnedRequest } = pinning(false)
-    pinnedRequest.namesConnection = true
+    pinnedRequest.sendsConnectionId = true
     const upstream = fakeUpstream()
     started([upstream], {}, { pinning: pinnedRequest })
     expect(upstream.stream.written).toContain(`x-piko-connection-id: ${'0'.repeat(32)}\r\n`)
@@ -329,7 +332,7 @@ describe('connection-based authentication', () => {
   test("Attempts: returns a specific error if none of the endpoint's agents supports pinning", () => {
     const port = new FakePort(undefined)
     port.served = true
-    const exchange = new NotingCarrier(port)
+    const exchange = new RecordingExchange(port)
     exchange.attempts.start(routeTo(HEAD, { pinning: pinning(false).pinning }))
     expect(exchange.replies).toMatchObject([
       { error: expect.stringContaining('takes no NTLM or Negotiate login') },
@@ -473,7 +476,7 @@ describe('completion', () => {
 
   test('Attempts: reports the outcome of a request that was rejected before routing', () => {
     const port = new FakePort()
-    const { attempts, replies } = new NotingCarrier(port)
+    const { attempts, replies } = new RecordingExchange(port)
     attempts.reply({ status: 401, error: 'missing token', kind: 'request' })
     attempts.close()
     expect(replies).toHaveLength(1)

@@ -1,21 +1,21 @@
 import type { RouteKey } from '../../cluster/route-key.ts'
-import type { Fields } from '../../http/fields.ts'
+import type { RawHeaders } from '../../http/headers.ts'
 import { withoutHopByHop } from '../../http/hop-by-hop.ts'
 import { isIdempotent } from '../../http/idempotent.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
-import { isPlainError } from '../../http2/cause.ts'
+import { isForwardableErrorCode } from '../../http2/close-cause.ts'
 import { ErrorCode } from '../../http2/frame/frame.ts'
-import { forClient } from '../../net/http/browser-page.ts'
+import { negotiateErrorPage } from '../../net/http/browser-page.ts'
 import {
   CLIENT_CLOSED,
   ERROR_REPLIES,
   type ErrorCause,
   type LocalReply,
-  type ReplyFields,
+  type ReplyHeaders,
   requestError,
-  UPSTREAM_BROKE_OFF,
+  UPSTREAM_TRUNCATED,
 } from '../../net/http/local-reply.ts'
-import type { InFlightSet, Timed } from '../../net/loop/in-flight-set.ts'
+import type { InFlightSet, WithDeadline } from '../../net/loop/in-flight-set.ts'
 import { assert } from '../../std/assert.ts'
 import { describeError } from '../../std/errors.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
@@ -23,11 +23,11 @@ import type { Stream } from '../../yamux/session.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
 import type { ConnectionPin } from '../upstreams/connection-pin.ts'
 import { openStream } from '../upstreams/open-stream.ts'
-import type { ByteRate } from '../upstreams/rate-limiter.ts'
+import type { BandwidthLimiter } from '../upstreams/bandwidth-limiter.ts'
 import type { Upstream } from '../upstreams/upstream.ts'
 import type { ClientExchange, RequestObserver, Outcome } from './client-exchange.ts'
 import type { Hold } from './endpoint-holds.ts'
-import { isUnprocessed, lateResponse, lostStream } from './failure.ts'
+import { isUnprocessed, timeoutReply, lostStreamReply } from './failure.ts'
 import type { BalancedSearch } from './listener-router.ts'
 import type { RequestTrace, RequestTracer } from './request-trace.ts'
 
@@ -40,7 +40,7 @@ export interface UpstreamSource {
    */
   mayAppear(search: BalancedSearch): boolean
   /** Returns the error reply for a request that has no upstream. */
-  whyNone(search: BalancedSearch): LocalReply
+  noUpstreamReply(search: BalancedSearch): LocalReply
   /** Called when a client connection that was pinned to the endpoint has closed. */
   pinEnded(routeKey: RouteKey, pin: ConnectionPin, connectionId: string): void
   /** Whether the endpoint has any upstreams, regardless of their capabilities. */
@@ -88,9 +88,9 @@ export interface Route extends BalancedSearch {
   /** The serialized request head. Empty for TCP and TLS connections. */
   readonly head: string
   /** The bandwidth limit, if any. */
-  readonly rate: ByteRate | undefined
+  readonly rate: BandwidthLimiter | undefined
   /** Rewrites the service's response headers before they are sent to the client. */
-  readonly responseHook: ((fields: Fields, status: number) => Fields) | undefined
+  readonly responseHook: ((headers: RawHeaders, status: number) => RawHeaders) | undefined
   /** Set if the request is traced. */
   trace?: RequestTrace
 }
@@ -126,7 +126,7 @@ type State = 'searching' | 'waiting' | 'received' | 'responding' | 'done' | 'clo
  * A client disconnect moves any state to `closed`. From `received` on, the request is never
  * retried.
  */
-export class Attempts implements Timed {
+export class Attempts implements WithDeadline {
   private readonly exchange: ClientExchange
   private readonly options: AttemptsOptions
   private readonly startedMs: number
@@ -136,11 +136,11 @@ export class Attempts implements Timed {
   stream: Stream | undefined
   /** The upstream of the latest attempt. */
   private upstream: Upstream | undefined
-  private count = 0
+  private attemptCount = 0
   /** Whether it is certain that none of the failed attempts processed the request. */
   private isUnprocessed = true
   /** The deadline for holding the request. Undefined until it is first held. */
-  private heldUntilMs: number | undefined
+  private holdDeadlineMs: number | undefined
   /** Set if access was revoked while an upstream had the request. */
   private refusal: LocalReply | undefined
   private reason: string | undefined
@@ -148,11 +148,11 @@ export class Attempts implements Timed {
   /**
    * The response deadline. `deadlineMs` is earlier while the stream's send queue needs checking.
    */
-  private lateMs = 0
+  private responseDeadlineMs = 0
   /** The size of the stream's send queue at the last check. */
   private queuedBytes = 0
   slot = 0
-  dueMs = Number.POSITIVE_INFINITY
+  deadlineMs = Number.POSITIVE_INFINITY
 
   constructor(exchange: ClientExchange, options: AttemptsOptions) {
     this.exchange = exchange
@@ -161,7 +161,7 @@ export class Attempts implements Timed {
   }
 
   /** Whether nothing more is expected from the upstream. */
-  get isOver(): boolean {
+  get isDone(): boolean {
     return this.state === 'done' || this.state === 'closed'
   }
 
@@ -191,11 +191,11 @@ export class Attempts implements Timed {
   }
 
   /** Call when the response head is about to be sent. Returns the headers for the client. */
-  responding(head: ResponseHead): Fields {
+  responding(head: ResponseHead): RawHeaders {
     this.stopDeadline()
     this.state = 'responding'
-    const fields = withoutHopByHop(head.fields)
-    return this.route?.responseHook?.(fields, head.status) ?? fields
+    const headers = withoutHopByHop(head.headers)
+    return this.route?.responseHook?.(headers, head.status) ?? headers
   }
 
   /** Call when the client has its complete response, or its connection is established. */
@@ -213,7 +213,7 @@ export class Attempts implements Timed {
    * Handles bytes after the end of the response. Anything other than the agent's trace spans resets
    * the stream.
    */
-  receivedBehind(bytes: Uint8Array): void {
+  receivedAfterResponse(bytes: Uint8Array): void {
     if (this.trace?.received(bytes) !== true) this.stream?.reset()
   }
 
@@ -223,7 +223,7 @@ export class Attempts implements Timed {
    */
   close(resetCode?: number): void {
     if (this.isClosed) return
-    if (!this.isOver) {
+    if (!this.isDone) {
       this.reason = CLIENT_CLOSED.reason
       this.cause = 'client_closed'
       this.stream?.reset(undefined, resetCode)
@@ -231,27 +231,27 @@ export class Attempts implements Timed {
     this.stopDeadline()
     this.state = 'closed'
     this.options.release?.()
-    this.account()
+    this.reportOutcome()
   }
 
   /** Handles a stream reset, retrying on another upstream if that is allowed. */
   failed(error: YamuxError): void {
-    if (this.isOver) return
+    if (this.isDone) return
     if (error.code === 'forbidden') return this.reply(requestError(403, error.message))
     const isWaiting = this.state === 'waiting'
     // Before declining, the agent may have sent an idempotent request on a stale pooled connection.
-    const mayBeSent = error.code === 'declined' && isIdempotent(this.options.request.method)
-    this.isUnprocessed &&= isWaiting && isUnprocessed(error) && !mayBeSent
-    const mayRetry = isWaiting && this.maySendAgain(error)
-    const isKept = mayRetry && this.exchange.rewind?.() !== false
-    if (isKept) {
+    const mayHaveBeenSent = error.code === 'declined' && isIdempotent(this.options.request.method)
+    this.isUnprocessed &&= isWaiting && isUnprocessed(error) && !mayHaveBeenSent
+    const mayRetry = isWaiting && this.isRetryable(error)
+    const canReplay = mayRetry && this.exchange.rewind?.() !== false
+    if (canReplay) {
       this.stream = undefined
       this.state = 'searching'
       this.trace?.failed(describeError(error))
       if (this.retry(error)) return
     }
-    const resetCode = this.resetCodeOf(error, isKept)
-    this.reply({ ...lostStream(error, this.upstream?.nodeId), resetCode })
+    const resetCode = this.getResetCode(error, canReplay)
+    this.reply({ ...lostStreamReply(error, this.upstream?.nodeId), resetCode })
   }
 
   /**
@@ -259,7 +259,7 @@ export class Attempts implements Timed {
    * upstream. Any other request keeps waiting, since the service may be processing it.
    */
   silent(error: YamuxError): void {
-    const mayRetry = this.state === 'waiting' && this.maySendAgain(error)
+    const mayRetry = this.state === 'waiting' && this.isRetryable(error)
     if (!mayRetry || this.exchange.rewind?.() === false) return
     this.stream?.reset()
     this.failed(error)
@@ -269,28 +269,28 @@ export class Attempts implements Timed {
    * Call when the request's access is revoked. Returns true if an upstream already has the request
    * and may finish it. If that upstream fails, the client gets `refusal` instead of a retry.
    */
-  leaveToUpstream(refusal: LocalReply): boolean {
+  letUpstreamFinish(refusal: LocalReply): boolean {
     this.refusal = refusal
     return this.stream !== undefined
   }
 
   /** Ends the request with a local reply, or aborts the response if it has already started. */
   reply(reply: LocalReply): void {
-    if (this.isOver) return
+    if (this.isDone) return
     const hasBegun = this.state === 'responding'
     this.done()
     const { status, error, detail, cause = 'refused' } = reply
-    const isBroken = hasBegun && error === ERROR_REPLIES.unreachable.error
-    const text = isBroken ? UPSTREAM_BROKE_OFF : error
+    const isTruncated = hasBegun && error === ERROR_REPLIES.unreachable.error
+    const text = isTruncated ? UPSTREAM_TRUNCATED : error
     // A redirect or page from a filter does not count as an error.
     this.cause = status < 400 ? undefined : cause
     this.reason = detail === undefined ? text : `${text}: ${detail}`
     this.stream?.reset(this.reason)
-    if (hasBegun) return this.exchange.breakOff?.(reply)
+    if (hasBegun) return this.exchange.abortResponse?.(reply)
     const { shared, request } = this.options
     const showsDetail = shared.showsDetail?.() === true
-    const fields = { ...reply.fields, ...idField(request) }
-    this.exchange.sendReply(forClient({ ...reply, showsDetail, fields }, request.fields))
+    const headers = { ...reply.headers, ...requestIdHeader(request) }
+    this.exchange.sendReply(negotiateErrorPage({ ...reply, showsDetail, headers }, request.headers))
   }
 
   /**
@@ -298,7 +298,7 @@ export class Attempts implements Timed {
    * started.
    */
   renewDeadline(): void {
-    if (this.dueMs === Number.POSITIVE_INFINITY) return
+    if (this.deadlineMs === Number.POSITIVE_INFINITY) return
     this.setDeadline()
   }
 
@@ -309,14 +309,17 @@ export class Attempts implements Timed {
   expired(): void {
     const nowMs = performance.now()
     const queuedBytes = this.stream?.queuedBytes ?? 0
-    if (queuedBytes !== this.queuedBytes) this.lateMs = nowMs + this.options.timeoutMs
+    if (queuedBytes !== this.queuedBytes) this.responseDeadlineMs = nowMs + this.options.timeoutMs
     this.queuedBytes = queuedBytes
-    if (nowMs < this.lateMs) {
-      this.dueMs = queuedBytes === 0 ? this.lateMs : Math.min(this.lateMs, nowMs + QUEUE_CHECK_MS)
+    if (nowMs < this.responseDeadlineMs) {
+      this.deadlineMs =
+        queuedBytes === 0
+          ? this.responseDeadlineMs
+          : Math.min(this.responseDeadlineMs, nowMs + QUEUE_CHECK_MS)
       return
     }
     this.options.shared.waiting.remove(this)
-    if (this.exchange.expired?.() !== true) this.reply(lateResponse(this.options.timeoutMs))
+    if (this.exchange.expired?.() !== true) this.reply(timeoutReply(this.options.timeoutMs))
   }
 
   private get trace(): RequestTrace | undefined {
@@ -333,13 +336,13 @@ export class Attempts implements Timed {
 
   private setDeadline(): void {
     const nowMs = performance.now()
-    this.lateMs = nowMs + this.options.timeoutMs
-    this.dueMs = Math.min(this.lateMs, nowMs + QUEUE_CHECK_MS)
+    this.responseDeadlineMs = nowMs + this.options.timeoutMs
+    this.deadlineMs = Math.min(this.responseDeadlineMs, nowMs + QUEUE_CHECK_MS)
   }
 
   private stopDeadline(): void {
-    if (this.dueMs === Number.POSITIVE_INFINITY) return
-    this.dueMs = Number.POSITIVE_INFINITY
+    if (this.deadlineMs === Number.POSITIVE_INFINITY) return
+    this.deadlineMs = Number.POSITIVE_INFINITY
     this.options.shared.waiting.remove(this)
   }
 
@@ -348,7 +351,7 @@ export class Attempts implements Timed {
    * processed, or it is idempotent. A reset by the service counts as its response. A pending
    * connection can be retried because none of its client's data has been sent.
    */
-  private maySendAgain(error: YamuxError): boolean {
+  private isRetryable(error: YamuxError): boolean {
     if (isUnprocessed(error)) return true
     const { method, isTcp } = this.options.request
     return error.resetCode === undefined && (isTcp || isIdempotent(method))
@@ -359,10 +362,10 @@ export class Attempts implements Timed {
    * §8.7). It is used if the service refused the request, or if a tunnel refused it and the node
    * cannot replay the body.
    */
-  private resetCodeOf({ code, resetCode }: YamuxError, isKept: boolean): number | undefined {
-    const isRefused = resetCode === ErrorCode.refusedStream || (code === 'refused' && !isKept)
+  private getResetCode({ code, resetCode }: YamuxError, canReplay: boolean): number | undefined {
+    const isRefused = resetCode === ErrorCode.refusedStream || (code === 'refused' && !canReplay)
     if (isRefused && this.isUnprocessed) return ErrorCode.refusedStream
-    return resetCode !== undefined && isPlainError(resetCode) ? resetCode : undefined
+    return resetCode !== undefined && isForwardableErrorCode(resetCode) ? resetCode : undefined
   }
 
   /**
@@ -378,7 +381,7 @@ export class Attempts implements Timed {
       this.reply(this.refusal)
       return true
     }
-    if (this.count >= ATTEMPTS_MAX) return false
+    if (this.attemptCount >= ATTEMPTS_MAX) return false
     if (code === 'declined') {
       // The client is pinned to this agent, which cannot reach the service.
       if (pinning?.pin !== undefined) return false
@@ -403,10 +406,10 @@ export class Attempts implements Timed {
    * listener, which is skipped only for this connection.
    */
   private tryOtherReplica(route: Route): boolean {
-    const { choice } = route
+    const { selector } = route
     // Older nodes do not advertise a network's listeners individually.
-    if (choice === undefined) return false
-    choice.passedOver = [...(choice.passedOver ?? []), choice.pickedId]
+    if (selector === undefined) return false
+    selector.excludedListenerIds = [...(selector.excludedListenerIds ?? []), selector.pickedId]
     return this.attempt(route)
   }
 
@@ -414,7 +417,7 @@ export class Attempts implements Timed {
     const { upstreams, retryAllowance } = this.options.shared
     const upstream = upstreams.pick(route)
     if (upstream === undefined) return route.pinning?.abandon() === true
-    if (this.count > 0 && !retryAllowance.grant(route.routeKey)) return false
+    if (this.attemptCount > 0 && !retryAllowance.grant(route.routeKey)) return false
     const opened = openStream(upstream, upstreams, route, this.exchange)
     if (opened === undefined) return false
     if ('forbidden' in opened) this.reply(requestError(403, opened.forbidden))
@@ -424,13 +427,13 @@ export class Attempts implements Timed {
 
   private begin(route: Route, stream: Stream, upstream: Upstream): void {
     const { pinning, head } = route
-    if (this.count === 0) this.startDeadline()
-    this.count += 1
+    if (this.attemptCount === 0) this.startDeadline()
+    this.attemptCount += 1
     this.stream = stream
     this.upstream = upstream
     this.state = 'waiting'
-    const ownHead = pinning === undefined ? head : pinning.headOf(head)
-    this.exchange.begin(stream, this.trace?.attempted(ownHead, upstream) ?? ownHead, upstream)
+    const pinnedHead = pinning === undefined ? head : pinning.prepareHead(head)
+    this.exchange.begin(stream, this.trace?.attempted(pinnedHead, upstream) ?? pinnedHead, upstream)
     pinning?.started()
   }
 
@@ -442,23 +445,23 @@ export class Attempts implements Timed {
   private hold(route: Route): boolean {
     const resume = (): void => {
       // The client disconnected while the request was held.
-      if (this.isOver) return
+      if (this.isDone) return
       // A node that failed earlier may have recovered too.
       route.triedNodes.clear()
       if (!this.attempt(route) && !this.hold(route)) this.giveUp(route)
     }
     const { shared, clientAddress } = this.options
-    const hold = { clientAddress, untilMs: this.heldUntilMs }
+    const hold = { clientAddress, deadlineMs: this.holdDeadlineMs }
     const untilMs = shared.upstreams.hold(route.routeKey, resume, hold)
-    this.heldUntilMs ??= untilMs
+    this.holdDeadlineMs ??= untilMs
     return untilMs !== undefined
   }
 
   private giveUp(route: Route): void {
-    this.reply(this.options.shared.upstreams.whyNone(route))
+    this.reply(this.options.shared.upstreams.noUpstreamReply(route))
   }
 
-  private account(): void {
+  private reportOutcome(): void {
     const outcome = this.outcome()
     this.options.shared.telemetry.finished(this.startedMs, outcome)
     this.trace?.ended(outcome)
@@ -472,10 +475,10 @@ export class Attempts implements Timed {
       clientAddress: this.options.clientAddress,
       upstream: this.upstream?.nodeId ?? this.upstream?.remoteAddress,
       status: exchange.status === 0 ? CLIENT_CLOSED.status : exchange.status,
-      responseFields: exchange.responseFields,
+      responseHeaders: exchange.responseHeaders,
       requestBytes: exchange.requestBytes,
       responseBytes: exchange.responseBytes,
-      attempts: this.count,
+      attempts: this.attemptCount,
       reason: this.reason,
       cause: this.cause,
       traceId: this.trace?.traceId,
@@ -487,6 +490,6 @@ export class Attempts implements Timed {
  * Returns the X-Request-Id header for an error reply, so that clients can refer to the failed
  * request.
  */
-function idField({ requestId }: EdgeRequest): ReplyFields {
+function requestIdHeader({ requestId }: EdgeRequest): ReplyHeaders {
   return requestId === undefined ? {} : { 'X-Request-Id': requestId.id }
 }

@@ -1,4 +1,4 @@
-import type { Fields } from '../../http/fields.ts'
+import type { RawHeaders } from '../../http/headers.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { ErrorCause, LocalReply } from '../../net/http/local-reply.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
@@ -34,11 +34,11 @@ export interface ClientExchange extends StreamHandler {
   /**
    * Aborts a response that has started, in a way that the client cannot mistake for a complete one.
    */
-  breakOff?(why: LocalReply): void
+  abortResponse?(reason: LocalReply): void
 
   /** The status sent to the client, or 0 if none was sent. */
   readonly status: number
-  readonly responseFields: Readonly<Fields>
+  readonly responseHeaders: Readonly<RawHeaders>
   /** Body bytes, or all bytes for a connection. */
   readonly requestBytes: number
   readonly responseBytes: number
@@ -54,7 +54,7 @@ export interface Outcome {
   /** The last upstream tried: a node id, or a tunnel's remote address. */
   readonly upstream?: string | undefined
   readonly status: number
-  readonly responseFields: Readonly<Fields>
+  readonly responseHeaders: Readonly<RawHeaders>
   /** Body bytes. */
   readonly requestBytes: number
   readonly responseBytes: number

@@ -34,19 +34,22 @@ test('EndpointHolds: an appearance resumes each request once, even if it is held
 test.each([
   ['of one endpoint', 256, () => SHOP],
   ['of all endpoints', 4_096, (i) => asRouteKey(`e${i % 20}`)],
-])('EndpointHolds: a client that fills all slots %s is evicted in favour of another', (_, max, endpointOf) => {
-  vi.useFakeTimers()
-  onTestFinished(() => void vi.useRealTimers())
-  const holds = new EndpointHolds(2_000)
-  const [greedy, other] = [vi.fn(), vi.fn()]
-  const added = Array.from({ length: max + 1 }, (_each, i) =>
-    holds.add(endpointOf(i), greedy, { clientAddress: `2001:db8::${i.toString(16)}` }),
-  )
-  expect(added.indexOf(undefined)).toBe(max)
-  expect(holds.add(SHOP, other, { clientAddress: '203.0.113.9' })).toBeDefined()
-  expect([greedy.mock.calls.length, other.mock.calls.length]).toEqual([1, 0])
-  holds.appeared(SHOP)
-  expect(other).toHaveBeenCalledOnce()
-  for (let i = 0; i < 20; i++) holds.appeared(endpointOf(i))
-  expect([greedy.mock.calls.length, other.mock.calls.length]).toEqual([max, 1])
-})
+])(
+  'EndpointHolds: a client that fills all slots %s is evicted in favour of another',
+  (_, max, endpointOf) => {
+    vi.useFakeTimers()
+    onTestFinished(() => void vi.useRealTimers())
+    const holds = new EndpointHolds(2_000)
+    const [greedy, other] = [vi.fn(), vi.fn()]
+    const added = Array.from({ length: max + 1 }, (_each, i) =>
+      holds.add(endpointOf(i), greedy, { clientAddress: `2001:db8::${i.toString(16)}` }),
+    )
+    expect(added.indexOf(undefined)).toBe(max)
+    expect(holds.add(SHOP, other, { clientAddress: '203.0.113.9' })).toBeDefined()
+    expect([greedy.mock.calls.length, other.mock.calls.length]).toEqual([1, 0])
+    holds.appeared(SHOP)
+    expect(other).toHaveBeenCalledOnce()
+    for (let i = 0; i < 20; i++) holds.appeared(endpointOf(i))
+    expect([greedy.mock.calls.length, other.mock.calls.length]).toEqual([max, 1])
+  },
+)

@@ -2,18 +2,18 @@ import { FairQueue } from '../../std/fair-queue.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import { clientNetwork } from '../../std/client-network.ts'
 
-const WAITING_PER_ENDPOINT_MAX = 256
-const WAITING_MAX = 4_096
+const HELD_PER_ENDPOINT_MAX = 256
+const HELD_MAX = 4_096
 
 /** A held request's client and deadline. The deadline is undefined on the first hold. */
 export interface Hold {
   readonly clientAddress?: string
-  readonly untilMs?: number | undefined
+  readonly deadlineMs?: number | undefined
 }
 
-interface Waiting {
+interface HeldRequest {
   /** Removes the request from both queues. */
-  readonly leave: () => void
+  readonly dequeue: () => void
   readonly resume: () => void
 }
 
@@ -23,8 +23,8 @@ interface Waiting {
  */
 export class EndpointHolds {
   /** Empty queues are removed. */
-  private readonly byEndpoint = new Map<RouteKey, FairQueue<Waiting>>()
-  private readonly all = new FairQueue<Waiting>(WAITING_MAX)
+  private readonly byEndpoint = new Map<RouteKey, FairQueue<HeldRequest>>()
+  private readonly all = new FairQueue<HeldRequest>(HELD_MAX)
   private readonly holdMs: number
 
   /** `holdMs` is the maximum hold time. 0 disables holding. */
@@ -39,30 +39,30 @@ export class EndpointHolds {
    */
   add(routeKey: RouteKey, resume: () => void, hold: Hold = {}): number | undefined {
     const nowMs = performance.now()
-    const { clientAddress = '', untilMs = nowMs + this.holdMs } = hold
-    if (untilMs <= nowMs) return undefined
+    const { clientAddress = '', deadlineMs = nowMs + this.holdMs } = hold
+    if (deadlineMs <= nowMs) return undefined
     const client = clientNetwork(clientAddress)
-    const queue = this.byEndpoint.get(routeKey) ?? new FairQueue(WAITING_PER_ENDPOINT_MAX)
-    const leave = (): void => {
+    const queue = this.byEndpoint.get(routeKey) ?? new FairQueue(HELD_PER_ENDPOINT_MAX)
+    const dequeue = (): void => {
       clearTimeout(timer)
-      queue.remove(client, waiting)
-      this.all.remove(client, waiting)
+      queue.remove(client, held)
+      this.all.remove(client, held)
       if (queue.size === 0) this.byEndpoint.delete(routeKey)
     }
-    const waiting = { leave, resume }
+    const held = { dequeue, resume }
     const timer = setTimeout(() => {
-      leave()
+      dequeue()
       resume()
-    }, untilMs - nowMs)
+    }, deadlineMs - nowMs)
     this.byEndpoint.set(routeKey, queue)
-    const displaced = queue.add(client, waiting)
-    displaced?.leave()
-    const dropped = displaced === waiting ? undefined : this.all.add(client, waiting)
-    dropped?.leave()
-    if (displaced === waiting || dropped === waiting) return undefined
+    const displaced = queue.add(client, held)
+    displaced?.dequeue()
+    const dropped = displaced === held ? undefined : this.all.add(client, held)
+    dropped?.dequeue()
+    if (displaced === held || dropped === held) return undefined
     displaced?.resume()
     dropped?.resume()
-    return untilMs
+    return deadlineMs
   }
 
   /** Resumes an endpoint's requests because it has a local or remote upstream again. */
@@ -71,8 +71,8 @@ export class EndpointHolds {
     if (queue === undefined) return
     // Dequeue all requests before resuming any, or one that is held again would be resumed in an
     // endless loop.
-    const woken = Array.from({ length: queue.size }, () => queue.next() as Waiting)
-    for (const { leave } of woken) leave()
+    const woken = Array.from({ length: queue.size }, () => queue.next() as HeldRequest)
+    for (const { dequeue } of woken) dequeue()
     for (const { resume } of woken) resume()
   }
 }

@@ -1,6 +1,6 @@
-import { FAILURE_FIELD } from '../../protocol/header-fields.ts'
+import { FAILURE_HEADER } from '../../protocol/piko-headers.ts'
 import { parseFailure } from '../../protocol/service-failure.ts'
-import { fieldValue } from '../../http/fields.ts'
+import { headerValue } from '../../http/headers.ts'
 import type { ResponseHead } from '../../http1/head/head-parser.ts'
 import type { HttpViolation } from '../../http1/head/violation.ts'
 import { ErrorCode } from '../../http2/frame/frame.ts'
@@ -34,18 +34,18 @@ export function isUnprocessed(error: YamuxError): boolean {
  * Builds the reply for a request whose stream was lost. `nodeId` is set if it was relayed through
  * that node.
  */
-export function lostStream(error: YamuxError, nodeId: string | undefined): LocalReply {
+export function lostStreamReply(error: YamuxError, nodeId: string | undefined): LocalReply {
   const connectionCause = nodeId === undefined ? 'tunnel_lost' : 'relay'
-  const place = nodeId === undefined ? '' : `node ${nodeId}: `
+  const nodePrefix = nodeId === undefined ? '' : `node ${nodeId}: `
   return {
     ...ERROR_REPLIES.unreachable,
     cause: STREAM_CAUSES[error.code] ?? connectionCause,
-    detail: place + describe(error),
+    detail: nodePrefix + describeStreamError(error),
   }
 }
 
 /** Describes a stream error. A relay forwards the reset code but not the agent's message. */
-function describe(error: YamuxError): string {
+function describeStreamError(error: YamuxError): string {
   if (error.resetCode === undefined) return describeError(error)
   return peerReason(error) ?? `the service reset the stream with code ${error.resetCode}`
 }
@@ -69,7 +69,7 @@ export const EVICTED_RESPONSE: LocalReply = {
 }
 
 /** Builds the reply for a response that did not start within `proxy.timeout`. */
-export function lateResponse(timeoutMs: number): LocalReply {
+export function timeoutReply(timeoutMs: number): LocalReply {
   const detail = `no response within proxy.timeout, ${formatDuration(timeoutMs)}`
   return { ...ERROR_REPLIES.timeout, detail }
 }
@@ -78,9 +78,9 @@ export function lateResponse(timeoutMs: number): LocalReply {
  * Parses the failure that an agent reports in a 502 or 504 that it generated. Returns undefined for
  * a service's own response.
  */
-export function reportedFailure({ status, fields }: ResponseHead): LocalReply | undefined {
+export function parseReportedFailure({ status, headers }: ResponseHead): LocalReply | undefined {
   if (status !== 502 && status !== 504) return undefined
-  const failure = parseFailure(fieldValue(fields, FAILURE_FIELD))
+  const failure = parseFailure(headerValue(headers, FAILURE_HEADER))
   if (failure === undefined) return undefined
   const reply = status === 504 ? ERROR_REPLIES.timeout : ERROR_REPLIES.unreachable
   return { ...reply, cause: failure.cause, detail: failure.reason }

@@ -6,10 +6,14 @@ import { ClusterTable } from '../../cluster/cluster-table.ts'
 import { listenerKey } from '../../cluster/node.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
 import { Metrics } from '../../metrics/metrics.ts'
-import { type ChoiceFacts, ListenerChoice, SESSION_GONE } from '../balancing/listener-choice.ts'
+import {
+  type SelectorInput,
+  ListenerSelector,
+  SESSION_GONE,
+} from '../balancing/listener-selector.ts'
 import { SessionTags } from '../balancing/session-tags.ts'
 import type { RelayPreamble } from '../relay/preamble.ts'
-import type { ServiceUnreachable } from '../relay/relay-upstream.ts'
+import type { ServiceUnreachableCallback } from '../relay/relay-upstream.ts'
 import { EndpointRegistry } from '../upstreams/registry.ts'
 import type { BalancedSearch } from './listener-router.ts'
 import { Router } from './router.ts'
@@ -25,16 +29,16 @@ const COOKIE: AffinityMode = { kind: 'cookie', name: 'r' }
 function world() {
   const registry = new EndpointRegistry()
   const table = new ClusterTable('me', { random: () => 0, inFlight: () => 0 })
-  for (const id of ['n1', 'n2']) table.joined(id, `${id}:1`, 0)
+  for (const id of ['n1', 'n2']) table.addNode(id, `${id}:1`, 0)
   /** Where requests were relayed to, as `node/listener`. */
   const relayed: string[] = []
-  const unreachable: ServiceUnreachable[] = []
+  const unreachable: ServiceUnreachableCallback[] = []
   const relays = {
     inFlight: () => 0,
     upstream: (
       { id }: { readonly id: string },
       { listenerId = '' }: RelayPreamble,
-      serviceUnreachable: ServiceUnreachable,
+      serviceUnreachable: ServiceUnreachableCallback,
     ) => {
       relayed.push(`${id}/${listenerId}`)
       unreachable.push(serviceUnreachable)
@@ -43,25 +47,25 @@ function world() {
   } as unknown as ConstructorParameters<typeof Router>[0]['relays']
   const router = new Router({ registry, table, relays, metrics: new Metrics(), holdMs: 0 })
   const tell = (node: string, listenerId: string, traits = 'weight=100'): void =>
-    table.upserted(node, listenerKey({ routeKey: E, listenerId }), traits, 0)
+    table.upsertKey(node, listenerKey({ routeKey: E, listenerId }), traits, 0)
   return { registry, table, router, relayed, unreachable, tell }
 }
 
 function search(
   mode: AffinityMode,
   sessionOf = '',
-  isMeant: ChoiceFacts['isMeant'] = () => true,
+  isPreferred: SelectorInput['isPreferred'] = () => true,
 ): BalancedSearch {
-  const sessionTag = sessionOf === '' ? '' : TAGS.tagOf(E, sessionOf)
+  const sessionTag = sessionOf === '' ? '' : TAGS.getTag(E, sessionOf)
   const facts = {
     routeKey: E,
     mode,
     keyHash: undefined,
     isSecure: false,
     tags: TAGS,
-    isMeant,
+    isPreferred,
   }
-  return { ...routeTo(''), choice: new ListenerChoice({ ...facts, sessionTag }) }
+  return { ...routeTo(''), selector: new ListenerSelector({ ...facts, sessionTag }) }
 }
 
 test("ListenerRouter: relays a session to its listener, trying each of the listener's nodes", () => {
@@ -100,11 +104,11 @@ test('ListenerRouter: prefers a local tunnel to a relay', () => {
 test('ListenerRouter: holds an MCP session whose listener is gone, then reports it as not found', () => {
   const { router, tell, table } = world()
   tell('n1', A)
-  table.upserted('n1', 'endpoint:e', '1', 0)
+  table.upsertKey('n1', 'endpoint:e', '1', 0)
   const request = search(MCP, B)
   expect(router.pick(request)).toBe(undefined)
   expect(router.mayAppear(request)).toBe(true)
-  expect(router.whyNone(request)).toBe(SESSION_GONE)
+  expect(router.noUpstreamReply(request)).toBe(SESSION_GONE)
 })
 
 test('ListenerRouter: moves a cookie session whose listener is gone and sets a new cookie', () => {
@@ -113,8 +117,8 @@ test('ListenerRouter: moves a cookie session whose listener is gone and sets a n
   const request = search(COOKIE, B)
   expect(router.pick(request)).toBeDefined()
   expect(relayed).toEqual([`n1/${A}`])
-  const [, cookie] = request.choice?.marked([]) ?? []
-  expect(cookie).toContain(`r=${TAGS.tagOf(E, A)};`)
+  const [, cookie] = request.selector?.addAffinityTag([]) ?? []
+  expect(cookie).toContain(`r=${TAGS.getTag(E, A)};`)
 })
 
 test('ListenerRouter: avoids a listener whose service is unreachable', () => {
@@ -145,23 +149,23 @@ test('ListenerRouter: an MCP session stays with a listener whose service is unre
 
 test('ListenerRouter: does not bind a session to a node that does not advertise its listeners', () => {
   const { router, tell, table, relayed } = world()
-  table.upserted('n1', 'endpoint:e', '50', 0)
+  table.upsertKey('n1', 'endpoint:e', '50', 0)
   tell('n2', A)
   for (let i = 0; i < 10; i++) router.pick(search(MCP))
   expect(new Set(relayed)).toEqual(new Set([`n2/${A}`]))
-  table.unreachable('n2', 0)
+  table.markUnreachable('n2', 0)
   const request = search(MCP)
   router.pick(request)
   expect(relayed.at(-1)).toBe('n1/')
-  const fields = ['Mcp-Session-Id', 'x']
-  expect(request.choice?.marked(fields)).toBe(fields)
+  const headers = ['Mcp-Session-Id', 'x']
+  expect(request.selector?.addAffinityTag(headers)).toBe(headers)
 })
 
 test('ListenerRouter: a label route overrides a cookie but not an MCP session', () => {
   const { router, relayed, tell } = world()
   tell('n1', A)
   tell('n2', B)
-  const isMeant: ChoiceFacts['isMeant'] = ({ id }) => id === B
+  const isMeant: SelectorInput['isPreferred'] = ({ id }) => id === B
   router.pick(search(COOKIE, A, isMeant))
   router.pick(search(MCP, A, isMeant))
   expect(relayed).toEqual([`n2/${B}`, `n1/${A}`])
@@ -179,7 +183,7 @@ test('ListenerRouter: falls back to other listeners if a route selects none', ()
 test('ListenerRouter: ejecting a listener does not affect the same id on another endpoint', () => {
   const { router, table, relayed, unreachable, tell } = world()
   const routeKey = asRouteKey('other')
-  table.upserted('n2', listenerKey({ routeKey, listenerId: A }), 'weight=100', 0)
+  table.upsertKey('n2', listenerKey({ routeKey, listenerId: A }), 'weight=100', 0)
   tell('n1', A)
   tell('n1', B, 'priority=2')
   router.pick({ ...search(NO_AFFINITY), routeKey })

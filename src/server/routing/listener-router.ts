@@ -6,7 +6,7 @@ import { OutlierEjection } from '../../cluster/outlier-ejection.ts'
 import type { Counter } from '../../metrics/counter.ts'
 import type { Family } from '../../metrics/family.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
-import type { ListenerChoice } from '../balancing/listener-choice.ts'
+import type { ListenerSelector } from '../balancing/listener-selector.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import type { Upstream, UpstreamSearch } from '../upstreams/upstream.ts'
 
@@ -29,11 +29,11 @@ export interface ListenerRouterOptions {
 
 /** An upstream search that may be restricted to certain listeners. */
 export interface BalancedSearch extends UpstreamSearch {
-  readonly choice?: ListenerChoice | undefined
+  readonly selector?: ListenerSelector | undefined
 }
 
 /** How long a listener is ejected after its node reports that its service is unreachable. */
-const EJECTED = { ejectMs: 1_000, ejectMaxMs: 30_000 }
+const EJECTION_TIMES = { ejectMs: 1_000, ejectMaxMs: 30_000 }
 
 /**
  * The outcome of listener selection:
@@ -44,7 +44,7 @@ const EJECTED = { ejectMs: 1_000, ejectMaxMs: 30_000 }
  *   request
  * - lost: the session's listener is gone, and no other may serve the request
  */
-type Decision = 'kept' | 'chosen' | 'moved' | 'lost'
+type SelectionOutcome = 'kept' | 'chosen' | 'moved' | 'lost'
 
 /** Finds an upstream for requests that must go to particular listeners of their endpoint. */
 export class ListenerRouter {
@@ -52,10 +52,10 @@ export class ListenerRouter {
   /**
    * Keyed by endpoint and listener, because agents choose their own ids and could reuse another's.
    */
-  private readonly ejections = new OutlierEjection<string>(EJECTED)
+  private readonly ejections = new OutlierEjection<string>(EJECTION_TIMES)
   private readonly decisions: Family<Counter>
   /** Caches the counters in `decisions` by mode, to avoid joining labels on every request. */
-  private readonly counters: Record<string, Partial<Record<Decision, Counter>>> = {}
+  private readonly counters: Record<string, Partial<Record<SelectionOutcome, Counter>>> = {}
 
   constructor(options: ListenerRouterOptions) {
     this.options = options
@@ -68,55 +68,60 @@ export class ListenerRouter {
 
   pick(
     search: UpstreamSearch,
-    choice: ListenerChoice,
+    selector: ListenerSelector,
     listeners: EndpointListeners,
   ): Upstream | undefined {
-    if (!choice.hasSession) return this.choose({ search, choice, listeners }, 'chosen')
-    const bound = choice.sessionListener(listeners)
-    const isFit =
-      !search.healthyOnly || (bound !== undefined && this.isEligible({ search, choice }, bound))
-    const isKept = bound !== undefined && isFit && !leadsElsewhere(choice, bound, listeners)
-    const upstream = isKept ? this.reach({ search, choice }, bound) : undefined
-    if (upstream !== undefined) this.decided(choice, 'kept')
-    if (upstream !== undefined || choice.isBound) return upstream
-    return this.choose({ search, choice, listeners }, 'moved')
+    if (!selector.hasSession) return this.choose({ search, selector, listeners }, 'chosen')
+    const sessionListener = selector.findSessionListener(listeners)
+    const isHealthyEnough =
+      !search.healthyOnly ||
+      (sessionListener !== undefined && this.isEligible({ search, selector }, sessionListener))
+    const isKept =
+      sessionListener !== undefined &&
+      isHealthyEnough &&
+      !isRoutedElsewhere(selector, sessionListener, listeners)
+    const upstream = isKept ? this.findUpstream({ search, selector }, sessionListener) : undefined
+    if (upstream !== undefined) this.recordOutcome(selector, 'kept')
+    if (upstream !== undefined || selector.isBound) return upstream
+    return this.choose({ search, selector, listeners }, 'moved')
   }
 
   /** Records that no listener can serve the request. */
-  lost(choice: ListenerChoice): void {
-    this.decided(choice, 'lost')
+  recordLost(selector: ListenerSelector): void {
+    this.recordOutcome(selector, 'lost')
   }
 
   /**
    * Picks the best reachable listener, favouring those that the request's route selects. Recently
    * failed listeners are the last resort.
    */
-  private choose(request: Choosing, decision: Decision): Upstream | undefined {
-    const { choice, listeners, search } = request
+  private choose(request: SelectionContext, decision: SelectionOutcome): Upstream | undefined {
+    const { selector, listeners, search } = request
     const isEligible = (target: ListenerTarget): boolean => this.isEligible(request, target)
-    const isBest = (target: ListenerTarget): boolean => choice.isMeant(target) && isEligible(target)
+    const isBest = (target: ListenerTarget): boolean =>
+      selector.isPreferred(target) && isEligible(target)
     const upstream =
-      (listeners.isUniform && choice.keyHash === undefined
+      (listeners.isUniform && selector.keyHash === undefined
         ? this.chooseWhere(request, (target) => this.isLocal(target) && isBest(target))
         : undefined) ??
       this.chooseWhere(request, isBest) ??
       this.chooseWhere(request, isEligible) ??
-      (search.healthyOnly === true ? undefined : this.chooseWhere(request, ANY))
-    if (upstream !== undefined) this.decided(choice, decision)
+      (search.healthyOnly === true ? undefined : this.chooseWhere(request, MATCH_ALL))
+    if (upstream !== undefined) this.recordOutcome(selector, decision)
     return upstream
   }
 
   private chooseWhere(
-    request: Choosing,
+    request: SelectionContext,
     isEligible: (target: ListenerTarget) => boolean,
   ): Upstream | undefined {
-    const { keyHash } = request.choice
+    const { keyHash } = request.selector
     const { targets } = request.listeners
     let isUsable = isEligible
     for (;;) {
       const target = chooseListener(targets, { keyHash, isUsable }, Math.random)
       if (target === undefined) return undefined
-      const upstream = this.reach(request, target)
+      const upstream = this.findUpstream(request, target)
       if (upstream !== undefined) return upstream
       const isUsableBefore = isUsable
       isUsable = (other) => other !== target && isUsableBefore(other)
@@ -125,7 +130,7 @@ export class ListenerRouter {
 
   /** Whether the listener is not ejected and, if the mode needs it, can hold a session. */
   private isEligible(
-    { search: { routeKey }, choice: { mode } }: Pick<Choosing, 'search' | 'choice'>,
+    { search: { routeKey }, selector: { mode } }: Pick<SelectionContext, 'search' | 'selector'>,
     { id, nodes }: ListenerTarget,
   ): boolean {
     const { table, registry } = this.options
@@ -148,17 +153,20 @@ export class ListenerRouter {
   /**
    * Returns an upstream for the listener: its local tunnel, or else a relay through another node.
    */
-  private reach(
-    { search, choice }: Pick<Choosing, 'search' | 'choice'>,
+  private findUpstream(
+    { search, selector }: Pick<SelectionContext, 'search' | 'selector'>,
     target: ListenerTarget,
   ): Upstream | undefined {
-    if (choice.passedOver?.includes(target.id) === true) return undefined
-    const upstream = this.tunnelOf(search, target) ?? this.relayTo(search, target)
-    if (upstream !== undefined) choice.pickedId = target.id
+    if (selector.excludedListenerIds?.includes(target.id) === true) return undefined
+    const upstream = this.findLocalTunnel(search, target) ?? this.relayTo(search, target)
+    if (upstream !== undefined) selector.pickedId = target.id
     return upstream
   }
 
-  private tunnelOf({ routeKey }: UpstreamSearch, target: ListenerTarget): Upstream | undefined {
+  private findLocalTunnel(
+    { routeKey }: UpstreamSearch,
+    target: ListenerTarget,
+  ): Upstream | undefined {
     if (!this.isLocal(target)) return undefined
     const { registry } = this.options
     return target.id === '' ? registry.pick(routeKey) : registry.pickListener(routeKey, target.id)
@@ -168,50 +176,52 @@ export class ListenerRouter {
     const { table, relay } = this.options
     const { routeKey, triedNodes } = search
     const untried = nodes.filter(
-      (node) => node !== table.localNode && !triedNodes.has(wayTo(node, id)),
+      (node) => node !== table.localNode && !triedNodes.has(toTriedKey(node, id)),
     )
     const nowMs = performance.now()
-    const sound = untried.filter((node) => !node.isLeaving && !this.isNodeEjected(node, nowMs))
-    const node = this.leastBusy(sound.length > 0 ? sound : untried)
+    const healthyNodes = untried.filter(
+      (node) => !node.isLeaving && !this.isNodeEjected(node, nowMs),
+    )
+    const node = this.findLeastBusy(healthyNodes.length > 0 ? healthyNodes : untried)
     if (node === undefined) return undefined
-    triedNodes.add(wayTo(node, id))
+    triedNodes.add(toTriedKey(node, id))
     const unreachable = (): void =>
-      this.ejections.failed(listenerKey({ routeKey, listenerId: id }), performance.now())
+      this.ejections.recordFailure(listenerKey({ routeKey, listenerId: id }), performance.now())
     return relay(node, search, { id, unreachable })
   }
 
-  private leastBusy(nodes: readonly ClusterNode[]): ClusterNode | undefined {
+  private findLeastBusy(nodes: readonly ClusterNode[]): ClusterNode | undefined {
     const { inFlight } = this.options
     return nodes.reduce<ClusterNode | undefined>((best, node) => {
       return best === undefined || inFlight(node.id) < inFlight(best.id) ? node : best
     }, undefined)
   }
 
-  private decided({ mode }: ListenerChoice, decision: Decision): void {
+  private recordOutcome({ mode }: ListenerSelector, decision: SelectionOutcome): void {
     const counters = (this.counters[mode.kind] ??= {})
     const counter = (counters[decision] ??= this.decisions.with(mode.kind, decision))
     counter.inc()
   }
 }
 
-interface Choosing {
+interface SelectionContext {
   readonly search: UpstreamSearch
-  readonly choice: ListenerChoice
+  readonly selector: ListenerSelector
   readonly listeners: EndpointListeners
 }
 
-const ANY = (): boolean => true
+const MATCH_ALL = (): boolean => true
 
 /** Whether a label route sends the request away from its session's listener. */
-function leadsElsewhere(
-  { isBound, isMeant }: ListenerChoice,
+function isRoutedElsewhere(
+  { isBound, isPreferred }: ListenerSelector,
   listener: ListenerTarget,
   { targets }: EndpointListeners,
 ): boolean {
-  return !isBound && !isMeant(listener) && targets.some(isMeant)
+  return !isBound && !isPreferred(listener) && targets.some(isPreferred)
 }
 
 /** Returns the key in `triedNodes` for reaching a listener through a node. */
-function wayTo({ id }: ClusterNode, listenerId: string): string {
+function toTriedKey({ id }: ClusterNode, listenerId: string): string {
   return listenerId === '' ? id : `${id}/${listenerId}`
 }

@@ -42,7 +42,7 @@ function world() {
       relayed.push([node.id, pinning])
       return { canOpen: true, open: () => undefined }
     },
-    tell: ({ id }, _endpointId, pinning) => void relayed.push([id, pinning]),
+    notify: ({ id }, _endpointId, pinning) => void relayed.push([id, pinning]),
   })
   const client = new PinnedConnection(ID, (atOnce) => ends.push(atOnce))
   const triedNodes = new Set<string>()
@@ -56,10 +56,10 @@ function world() {
     return router.pick({ ...request, pinning }, pinning)
   }
   const node = (id: string, features: string): void => {
-    table.joined(id, `${id}:1`, 0)
-    table.upserted(id, FEATURES_KEY, features, 0)
-    table.upserted(id, endpointKey(asRouteKey('e')), '1', 0)
-    table.reachable(id)
+    table.addNode(id, `${id}:1`, 0)
+    table.upsertKey(id, FEATURES_KEY, features, 0)
+    table.upsertKey(id, endpointKey(asRouteKey('e')), '1', 0)
+    table.markReachable(id)
   }
   const serve = (tunnel: LocalUpstream): (() => void) => registry.add(asRouteKey('e'), tunnel)
   return { ask, node, serve, client, relayed, ends, router }
@@ -72,7 +72,7 @@ test('PinRouter: picks a local tunnel whose agent isolates logins', () => {
   for (let i = 0; i < 6; i++) {
     const pinning = new PinnedRequest(asRouteKey('e'), client)
     expect(ask(pinning)).toBe(fit)
-    expect(pinning.headOf('GET / HTTP/1.1\r\nHost: a\r\n\r\n')).toBe(
+    expect(pinning.prepareHead('GET / HTTP/1.1\r\nHost: a\r\n\r\n')).toBe(
       `GET / HTTP/1.1\r\nx-piko-connection-id: ${ID}\r\nHost: a\r\n\r\n`,
     )
   }
@@ -83,9 +83,9 @@ test('PinRouter: sends no connection id to an agent that uses one connection per
   serve(upstream('connection-per-stream'))
   const pinning = new PinnedRequest(asRouteKey('e'), client)
   expect(ask(pinning)).toBeDefined()
-  expect(pinning.headOf('GET')).toBe('GET')
+  expect(pinning.prepareHead('GET')).toBe('GET')
   pinning.started()
-  expect(client.pinOf(asRouteKey('e'))).toBeUndefined()
+  expect(client.getPin(asRouteKey('e'))).toBeUndefined()
 })
 
 test('PinRouter: requests stay on the pinned tunnel, and the client connection closes with it', () => {
@@ -115,7 +115,7 @@ test('PinRouter: prefers nodes that isolate logins and sends them the connection
   ask(pinning)
   pinning.started()
   expect(relayed).toEqual([['new', { step: 'first', connectionId: ID }]])
-  expect(client.pinOf(asRouteKey('e'))).toEqual({ kind: 'node', nodeId: 'new' })
+  expect(client.getPin(asRouteKey('e'))).toEqual({ kind: 'node', nodeId: 'new' })
 })
 
 test('PinRouter: relays a login to an older node without pinning it', () => {
@@ -125,7 +125,7 @@ test('PinRouter: relays a login to an older node without pinning it', () => {
   ask(pinning)
   pinning.started()
   expect(relayed).toEqual([['old', undefined]])
-  expect(client.pinOf(asRouteKey('e'))).toBeUndefined()
+  expect(client.getPin(asRouteKey('e'))).toBeUndefined()
 })
 
 test('PinRouter: a connection pinned to a node is never routed elsewhere', () => {

@@ -3,7 +3,7 @@ import type { ClusterNode } from '../../cluster/node.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import {
   endPin,
-  keepsClientsApart,
+  isolatesClients,
   type ConnectionPin,
   type PinnedRequest,
 } from '../upstreams/connection-pin.ts'
@@ -21,7 +21,7 @@ export interface PinRouterOptions {
     pinning: RelayedPin | undefined,
   ) => Upstream
   /** Notifies a node of a pinning step without sending a request. */
-  readonly tell: (node: ClusterNode, routeKey: RouteKey, pinning: RelayedPin) => void
+  readonly notify: (node: ClusterNode, routeKey: RouteKey, pinning: RelayedPin) => void
 }
 
 /**
@@ -39,8 +39,8 @@ export class PinRouter {
 
   pick(search: UpstreamSearch, pinning: PinnedRequest): Upstream | undefined {
     pinning.picked = undefined
-    pinning.namesConnection = false
-    if (pinning.pin !== undefined) return this.pinned(search, pinning, pinning.pin)
+    pinning.sendsConnectionId = false
+    if (pinning.pin !== undefined) return this.pickPinned(search, pinning, pinning.pin)
     return this.pickTunnel(search, pinning) ?? this.pickNode(search, pinning)
   }
 
@@ -49,32 +49,32 @@ export class PinRouter {
    * service connection.
    */
   ended(routeKey: RouteKey, pin: ConnectionPin, connectionId: string): void {
-    const { table, tell } = this.options
+    const { table, notify } = this.options
     if (pin.kind === 'tunnel') return endPin(pin.tunnel, connectionId)
     const node = table.candidates(routeKey).find(({ id }) => id === pin.nodeId)
-    if (node !== undefined) tell(node, routeKey, { step: 'over', connectionId })
+    if (node !== undefined) notify(node, routeKey, { step: 'over', connectionId })
   }
 
-  private pinned(
+  private pickPinned(
     search: UpstreamSearch,
     pinning: PinnedRequest,
     pin: ConnectionPin,
   ): Upstream | undefined {
     if (pin.kind === 'tunnel') {
-      pinning.namesConnection = true
+      pinning.sendsConnectionId = true
       return pin.tunnel.canOpen ? pin.tunnel : undefined
     }
     const nodes = this.options.table.candidates(search.routeKey)
     const node = nodes.find(({ id }) => id === pin.nodeId)
     if (node === undefined || search.triedNodes.has(node.id)) return undefined
-    return this.options.relay(node, search, stepOf(pinning, 'pinned'))
+    return this.options.relay(node, search, toRelayedPin(pinning, 'pinned'))
   }
 
   private pickTunnel({ routeKey }: UpstreamSearch, pinning: PinnedRequest): Upstream | undefined {
     const { registry } = this.options
-    const tunnel = registry.pickFit(routeKey, ({ agent }) => keepsClientsApart(agent))
+    const tunnel = registry.pickMatching(routeKey, ({ agent }) => isolatesClients(agent))
     if (tunnel !== undefined && tunnel.agent.features.has('connection-id')) {
-      pinning.namesConnection = true
+      pinning.sendsConnectionId = true
       pinning.picked = { kind: 'tunnel', tunnel }
     }
     return tunnel
@@ -87,20 +87,20 @@ export class PinRouter {
   private pickNode(search: UpstreamSearch, pinning: PinnedRequest): Upstream | undefined {
     const { table, relay } = this.options
     const { routeKey, triedNodes } = search
-    const isUnfit = ({ features }: ClusterNode): boolean => !features.has('connection-id')
-    const unfit = table.candidates(routeKey).filter(isUnfit)
-    const avoided = new Set([...triedNodes, ...unfit.map(({ id }) => id)])
+    const lacksPinning = ({ features }: ClusterNode): boolean => !features.has('connection-id')
+    const oldNodes = table.candidates(routeKey).filter(lacksPinning)
+    const avoided = new Set([...triedNodes, ...oldNodes.map(({ id }) => id)])
     const nowMs = performance.now()
     const node = table.choose(routeKey, nowMs, { ...search, triedNodes: avoided })
     if (node !== undefined) {
       pinning.picked = { kind: 'node', nodeId: node.id }
-      return relay(node, search, stepOf(pinning, 'first'))
+      return relay(node, search, toRelayedPin(pinning, 'first'))
     }
-    const earlier = table.choose(routeKey, nowMs, search)
-    return earlier === undefined ? undefined : relay(earlier, search, undefined)
+    const oldNode = table.choose(routeKey, nowMs, search)
+    return oldNode === undefined ? undefined : relay(oldNode, search, undefined)
   }
 }
 
-function stepOf({ client }: PinnedRequest, step: 'first' | 'pinned'): RelayedPin {
+function toRelayedPin({ client }: PinnedRequest, step: 'first' | 'pinned'): RelayedPin {
   return client === undefined ? { step: 'single' } : { step, connectionId: client.connectionId }
 }

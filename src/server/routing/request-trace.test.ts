@@ -18,13 +18,13 @@ const REQUEST: EdgeRequest = {
   isNamedByHost: true,
   isTcp: false,
   body: 'none',
-  fields: [],
+  headers: [],
 }
 
 const OUTCOME: Outcome = {
   request: REQUEST,
   status: 200,
-  responseFields: [],
+  responseHeaders: [],
   requestBytes: 0,
   responseBytes: 0,
   attempts: 2,

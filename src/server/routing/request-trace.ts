@@ -1,14 +1,14 @@
-import { TRACE_FIELD } from '../../protocol/header-fields.ts'
+import { TRACE_HEADER } from '../../protocol/piko-headers.ts'
 import { RequestAttributes } from '../../tracing/request-attributes.ts'
 import { epochOffsetMs, newSpanId, newTraceId, type SpanAttributes } from '../../tracing/span.ts'
 import type { Span } from '../../tracing/span.ts'
-import { ReturnedCall, spansOf } from '../../tracing/returned-spans.ts'
+import { ServiceCallParser, buildAgentSpans } from '../../tracing/returned-spans.ts'
 import type { Sampler } from '../../tracing/sampler.ts'
 import {
   type SpanContext,
   formatTraceparent,
   type TraceParent,
-  withField,
+  withHeader,
   withTraceparent,
 } from '../../tracing/trace-context.ts'
 import type { EdgeRequest } from '../edge/edge-request.ts'
@@ -20,7 +20,7 @@ const PROTOCOL_VERSIONS = { 'HTTP/1.0': '1.0', 'HTTP/1.1': '1.1', 'HTTP/2.0': '2
 
 /** Receives request spans, including those reported by agents. */
 export interface RequestSpanSink {
-  add(span: Span, isOfAgent?: boolean): void
+  add(span: Span, isFromAgent?: boolean): void
 }
 
 interface RequestTracerOptions {
@@ -48,7 +48,7 @@ export class RequestTracer {
   /** Returns undefined if the request is not sampled. */
   begin(request: EdgeRequest, search: UpstreamSearch, startedMs: number): RequestTrace | undefined {
     const { sampler, spans } = this.options
-    const sampled = sampler.sample(request.fields, search.clientAddress)
+    const sampled = sampler.sample(request.headers, search.clientAddress)
     if (sampled === undefined) return undefined
     const { parent } = sampled
     const { attributes } = this
@@ -95,8 +95,8 @@ export class RequestTrace {
   private sentMs: number | undefined
   private endMs: number | undefined
   /** Parses the agent's report of its call to the service, which follows the response. */
-  private returned: ReturnedCall | undefined
-  private isOver = false
+  private agentReport: ServiceCallParser | undefined
+  private hasEnded = false
 
   constructor(options: RequestTraceOptions) {
     this.options = options
@@ -116,11 +116,11 @@ export class RequestTrace {
     this.sentMs = this.startMs
     this.endMs = undefined
     this.attemptCount += 1
-    this.returned = undefined
+    this.agentReport = undefined
     if (head === '') return head
     // An agent that supports tracing writes the `traceparent` for its service itself.
     if (upstream.readsTrace === true)
-      return withField(head, TRACE_FIELD, formatTraceparent(attempt))
+      return withHeader(head, TRACE_HEADER, formatTraceparent(attempt))
     return withTraceparent(head, attempt, options.parent !== undefined)
   }
 
@@ -139,8 +139,8 @@ export class RequestTrace {
   received(bytes: Uint8Array): boolean {
     const { sentMs, options } = this
     if (sentMs === undefined) return false
-    this.returned ??= new ReturnedCall()
-    const call = this.returned.push(bytes)
+    this.agentReport ??= new ServiceCallParser()
+    const call = this.agentReport.push(bytes)
     if (call === 'more') return true
     this.sentMs = undefined
     if (call === undefined) return false
@@ -148,7 +148,7 @@ export class RequestTrace {
     const startMs = sentMs + Math.max(0, (this.nowMs() - sentMs - call.durationMs) / 2)
     const { endpointId = '', method } = options.request
     const request = { traceId: this.traceId, startMs, endpointId, method }
-    for (const span of spansOf(call, request, options.attributes.agent)) {
+    for (const span of buildAgentSpans(call, request, options.attributes.agent)) {
       options.spans.add(span, true)
     }
     return true
@@ -159,8 +159,8 @@ export class RequestTrace {
    * first call has an effect.
    */
   ended(outcome: Outcome): void {
-    if (this.isOver) return
-    this.isOver = true
+    if (this.hasEnded) return
+    this.hasEnded = true
     const { request, attributes, parent, startedMs, spans } = this.options
     const { status, reason } = outcome
     const error = status >= 500 ? (reason ?? `status ${status}`) : reason
@@ -169,11 +169,11 @@ export class RequestTrace {
       traceId: this.context.traceId,
       spanId: this.context.spanId,
       parentId: parent?.spanId ?? '',
-      name: request.target === '' ? request.protocol : attributes.node.nameOf(request.method),
+      name: request.target === '' ? request.protocol : attributes.node.getSpanName(request.method),
       kind: 'server',
       startMs: startedMs + this.offsetMs,
       endMs: this.nowMs(),
-      common: this.common(status),
+      common: this.commonAttributes(status),
       attributes: this.outcomeAttributes(outcome),
       error,
     })
@@ -192,17 +192,17 @@ export class RequestTrace {
       kind: 'client',
       startMs,
       endMs: this.endMs ?? this.nowMs(),
-      common: this.common(status),
+      common: this.commonAttributes(status),
       attributes: attemptCount > 1 ? { 'http.request.resend_count': attemptCount - 1 } : {},
       error,
     })
   }
 
   /** `status` is 0 if there was no response. */
-  private common(status: number): SpanAttributes {
+  private commonAttributes(status: number): SpanAttributes {
     const { request, attributes } = this.options
     const { endpointId = '', method } = request
-    return attributes.node.of({ endpointId, method, status })
+    return attributes.node.get({ endpointId, method, status })
   }
 
   private outcomeAttributes({ request, attempts }: Outcome): SpanAttributes {
@@ -211,7 +211,7 @@ export class RequestTrace {
       'piko.attempts': attempts,
       'url.path': query === -1 ? request.target : request.target.slice(0, query),
       'server.address': request.host,
-      'client.address': this.options.search.namedAddress,
+      'client.address': this.options.search.clientIp,
     }
     // Piko cannot see the protocol version inside a TLS or TCP connection.
     if (request.protocol !== 'TLS' && request.protocol !== 'TCP') {

@@ -2,22 +2,22 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { asRouteKey } from '../../cluster/route-key.ts'
 import { Metrics } from '../../metrics/metrics.ts'
-import { ENDPOINTS_MAX, RetryAllowance, SAVED_MAX } from './retry-budget.ts'
+import { ENDPOINTS_MAX, RetryBudget, BALANCE_MAX } from './retry-budget.ts'
 
 const SHOP = asRouteKey('shop')
 
 /** A budget with only the given number of retries left. */
-function allowanceWith(saved: number): RetryAllowance {
-  const allowance = new RetryAllowance(new Metrics())
-  for (let i = saved; i < SAVED_MAX; i++) allowance.grant(SHOP)
+function allowanceWith(saved: number): RetryBudget {
+  const allowance = new RetryBudget(new Metrics())
+  for (let i = saved; i < BALANCE_MAX; i++) allowance.grant(SHOP)
   return allowance
 }
 
 test('RetryBudget: the saved balance covers one burst and no more', () => {
-  const allowance = allowanceWith(SAVED_MAX)
+  const allowance = allowanceWith(BALANCE_MAX)
   for (let i = 0; i < 100; i++) allowance.earn(SHOP)
-  const granted = Array.from({ length: SAVED_MAX + 5 }, () => allowance.grant(SHOP))
-  expect(granted.filter(Boolean)).toHaveLength(SAVED_MAX)
+  const granted = Array.from({ length: BALANCE_MAX + 5 }, () => allowance.grant(SHOP))
+  expect(granted.filter(Boolean)).toHaveLength(BALANCE_MAX)
 })
 
 test('RetryBudget: retries stay a fraction of the requests in a long outage', () => {
@@ -45,7 +45,7 @@ test('RetryBudget: always grants retries if one request in five fails', () => {
 
 test('RetryBudget: counts granted and denied retries', async () => {
   const metrics = new Metrics()
-  const allowance = new RetryAllowance(metrics)
+  const allowance = new RetryBudget(metrics)
   const granted = Array.from({ length: 1_001 }, () => allowance.grant(SHOP))
   expect(granted.indexOf(false)).toBe(1_000)
   for (let i = 0; i < 5; i++) allowance.earn(SHOP)

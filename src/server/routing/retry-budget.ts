@@ -4,13 +4,13 @@ import type { Metrics } from '../../metrics/metrics.ts'
 import { BoundedMap } from '../../std/bounded-map.ts'
 
 /** The long-run ratio of retries to requests, so retries add at most 20% load. */
-const SHARE = 0.2
+const RETRY_RATIO = 0.2
 
 /**
  * The maximum retry balance: about the number of requests that are in flight to a node when it
  * dies.
  */
-export const SAVED_MAX = 1_000
+export const BALANCE_MAX = 1_000
 
 /**
  * The number of endpoints with a depleted balance to track. Beyond it, the oldest entry is evicted.
@@ -23,11 +23,11 @@ export const ENDPOINTS_MAX = 10_000
  * requests instead of multiplying them. Each endpoint has its own balance, so a failing endpoint
  * cannot starve the others. No clock is needed.
  */
-export class RetryAllowance {
+export class RetryBudget {
   private readonly sent: Counter
   private readonly denied: Counter
   /** Holds only endpoints whose balance is below BALANCE_MAX. */
-  private readonly saved = new BoundedMap<RouteKey, number>(ENDPOINTS_MAX)
+  private readonly balances = new BoundedMap<RouteKey, number>(ENDPOINTS_MAX)
 
   constructor(metrics: Metrics) {
     const total = metrics.counterFamily(
@@ -46,20 +46,20 @@ export class RetryAllowance {
 
   /** Credits the budget for a new request. */
   earn(routeKey: RouteKey): void {
-    const saved = this.saved.size === 0 ? undefined : this.saved.get(routeKey)
-    if (saved === undefined) return
-    if (saved + SHARE >= SAVED_MAX) this.saved.delete(routeKey)
-    else this.saved.set(routeKey, saved + SHARE)
+    const balance = this.balances.size === 0 ? undefined : this.balances.get(routeKey)
+    if (balance === undefined) return
+    if (balance + RETRY_RATIO >= BALANCE_MAX) this.balances.delete(routeKey)
+    else this.balances.set(routeKey, balance + RETRY_RATIO)
   }
 
   /** Spends budget on one retry. Returns false if it is exhausted. */
   grant(routeKey: RouteKey): boolean {
-    const saved = this.saved.get(routeKey) ?? SAVED_MAX
-    if (saved < 1) {
+    const balance = this.balances.get(routeKey) ?? BALANCE_MAX
+    if (balance < 1) {
       this.denied.inc()
       return false
     }
-    this.saved.set(routeKey, saved - 1)
+    this.balances.set(routeKey, balance - 1)
     this.sent.inc()
     return true
   }

@@ -6,7 +6,7 @@ import { endpointKey, FEATURES_KEY } from '../../cluster/node.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
 import { Metrics } from '../../metrics/metrics.ts'
 import type { RelayPreamble } from '../relay/preamble.ts'
-import type { ServiceUnreachable } from '../relay/relay-upstream.ts'
+import type { ServiceUnreachableCallback } from '../relay/relay-upstream.ts'
 import { PinnedConnection, PinnedRequest } from '../upstreams/connection-pin.ts'
 import { EndpointRegistry } from '../upstreams/registry.ts'
 import type { LocalUpstream } from '../upstreams/upstream.ts'
@@ -38,7 +38,7 @@ function tunnel(streamCount = 0): LocalUpstream {
 interface Relayed {
   readonly nodeId: string
   readonly preamble: RelayPreamble
-  readonly serviceUnreachable: ServiceUnreachable
+  readonly serviceUnreachable: ServiceUnreachableCallback
 }
 
 /** A router with simulated peer nodes. */
@@ -54,11 +54,11 @@ function world() {
   const relayUpstream = fakeUpstream()
   const sessions = new Set<string>()
   const relays = {
-    leadsTo: (id: string) => sessions.has(id),
+    hasSessionTo: (id: string) => sessions.has(id),
     upstream: (
       { id }: { readonly id: string },
       preamble: RelayPreamble,
-      serviceUnreachable: ServiceUnreachable,
+      serviceUnreachable: ServiceUnreachableCallback,
     ) => {
       relayed.push({ nodeId: id, preamble, serviceUnreachable })
       return relayUpstream
@@ -66,10 +66,10 @@ function world() {
   } as unknown as ConstructorParameters<typeof Router>[0]['relays']
   const router = new Router({ registry, table, relays, metrics, holdMs: HOLD_MS })
   const join = (id: string, upstreams: number, features = ''): void => {
-    table.joined(id, `${id}:1`, 0)
-    table.upserted(id, FEATURES_KEY, features, 0)
-    table.upserted(id, endpointKey(E), String(upstreams), 0)
-    table.reachable(id)
+    table.addNode(id, `${id}:1`, 0)
+    table.upsertKey(id, FEATURES_KEY, features, 0)
+    table.upsertKey(id, endpointKey(E), String(upstreams), 0)
+    table.markReachable(id)
   }
   return { registry, table, inFlight, metrics, relayed, relayUpstream, sessions, router, join }
 }
@@ -184,8 +184,8 @@ test('Router: expects an endpoint to reappear after its node becomes unreachable
   const { router, table, join } = world()
   expect(router.mayAppear(search())).toBe(false)
   join('n2', 1)
-  table.upserted('n2', endpointKey(E), '0', performance.now())
-  table.unreachable('n2', performance.now())
+  table.upsertKey('n2', endpointKey(E), '0', performance.now())
+  table.markUnreachable('n2', performance.now())
   expect(router.mayAppear(search())).toBe(true)
 })
 

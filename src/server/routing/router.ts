@@ -5,8 +5,8 @@ import type { Counter } from '../../metrics/counter.ts'
 import type { Family } from '../../metrics/family.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import { ERROR_REPLIES, type LocalReply } from '../../net/http/local-reply.ts'
-import { SESSION_GONE } from '../balancing/listener-choice.ts'
-import { DISREGARD, type ConnectionPin } from '../upstreams/connection-pin.ts'
+import { SESSION_GONE } from '../balancing/listener-selector.ts'
+import { NOOP_STREAM_HANDLER, type ConnectionPin } from '../upstreams/connection-pin.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
 import type { Upstream, UpstreamSearch } from '../upstreams/upstream.ts'
 import { EndpointHolds, type Hold } from './endpoint-holds.ts'
@@ -14,19 +14,19 @@ import { type BalancedSearch, ListenerRouter } from './listener-router.ts'
 import { PinRouter } from './pin-router.ts'
 import type { RelayedPin, RelayPreamble } from '../relay/preamble.ts'
 import type { RelaySessions } from '../relay/relay-sessions.ts'
-import type { ServiceUnreachable } from '../relay/relay-upstream.ts'
+import type { ServiceUnreachableCallback } from '../relay/relay-upstream.ts'
 
 export interface RouterOptions {
   readonly registry: EndpointRegistry
   readonly table: ClusterTable
-  readonly relays: Pick<RelaySessions, 'upstream' | 'leadsTo' | 'inFlight'>
+  readonly relays: Pick<RelaySessions, 'upstream' | 'hasSessionTo' | 'inFlight'>
   readonly metrics: Metrics
   /** How long to hold a request for an endpoint that has just lost its upstreams. */
   readonly holdMs: number
 }
 
 /** Stands in for a node that is too old to handle the request, so that another one is picked. */
-const TAKES_NOTHING: Upstream = { canOpen: false, nodeId: '', open: () => undefined }
+const UNUSABLE_UPSTREAM: Upstream = { canOpen: false, nodeId: '', open: () => undefined }
 
 /**
  * Finds an upstream for a request: a local tunnel if there is one, or else a node that has one.
@@ -57,16 +57,21 @@ export class Router {
       metrics,
       inFlight: (nodeId) => relays.inFlight(nodeId),
       relay: (node, search, { id, unreachable }) =>
-        this.send(node, search, { listenerId: id === '' ? undefined : id }, unreachable),
+        this.createRelayUpstream(
+          node,
+          search,
+          { listenerId: id === '' ? undefined : id },
+          unreachable,
+        ),
     })
     this.pins = new PinRouter({
       registry,
       table,
       relay: (node, search, pinning) => this.relay(node, search, pinning),
-      tell: (node, routeKey, pinning) => {
+      notify: (node, routeKey, pinning) => {
         // Do not open a session just for this. A node without one either has no pin to release or
         // is gone.
-        if (!this.relays.leadsTo(node.id)) return
+        if (!this.relays.hasSessionTo(node.id)) return
         const preamble = {
           routeKey,
           clientAddress: '',
@@ -74,7 +79,7 @@ export class Router {
           kind: 'request',
           pinning,
         } as const
-        this.relays.upstream(node, preamble, () => {}).open(DISREGARD)
+        this.relays.upstream(node, preamble, () => {}).open(NOOP_STREAM_HANDLER)
       },
     })
   }
@@ -85,16 +90,16 @@ export class Router {
   }
 
   /** See UpstreamSource. */
-  mayAppear({ routeKey, choice }: BalancedSearch): boolean {
-    return choice?.isBound === true || this.table.disappearedRecently(routeKey, performance.now())
+  mayAppear({ routeKey, selector }: BalancedSearch): boolean {
+    return selector?.isBound === true || this.table.disappearedRecently(routeKey, performance.now())
   }
 
   /** See UpstreamSource. */
-  whyNone({ routeKey, pinning, choice }: BalancedSearch): LocalReply {
+  noUpstreamReply({ routeKey, pinning, selector }: BalancedSearch): LocalReply {
     if (!this.isServed(routeKey)) return ERROR_REPLIES.noUpstream
     if (pinning !== undefined) return ERROR_REPLIES.sharedLogin
-    if (choice?.isBound !== true) return ERROR_REPLIES.noUpstream
-    this.listeners.lost(choice)
+    if (selector?.isBound !== true) return ERROR_REPLIES.noUpstream
+    this.listeners.recordLost(selector)
     return SESSION_GONE
   }
 
@@ -120,11 +125,11 @@ export class Router {
 
   /** An upstream that recently failed to reach its service is picked only as a last resort. */
   pick(search: BalancedSearch): Upstream | undefined {
-    const { routeKey, pinning, choice } = search
+    const { routeKey, pinning, selector } = search
     if (pinning !== undefined) return this.pins.pick(search, pinning)
-    if (choice !== undefined) {
-      const listeners = this.table.listeners.of(routeKey)
-      if (listeners !== undefined) return this.listeners.pick(search, choice, listeners)
+    if (selector !== undefined) {
+      const listeners = this.table.listeners.get(routeKey)
+      if (listeners !== undefined) return this.listeners.pick(search, selector, listeners)
     }
     const healthy = this.registry.pick(routeKey) ?? this.pickNode(search)
     if (healthy !== undefined || search.healthyOnly === true) return healthy
@@ -139,29 +144,29 @@ export class Router {
   private relay(node: ClusterNode, search: UpstreamSearch, pinning?: RelayedPin): Upstream {
     const { routeKey, triedNodes } = search
     triedNodes.add(node.id)
-    return this.send(node, search, { pinning }, (hasSibling) => {
+    return this.createRelayUpstream(node, search, { pinning }, (hasSibling) => {
       if (hasSibling) triedNodes.delete(node.id)
-      else this.table.serviceUnreachable(node.id, routeKey, performance.now())
+      else this.table.recordServiceFailure(node.id, routeKey, performance.now())
     })
   }
 
-  private send(
+  private createRelayUpstream(
     node: ClusterNode,
     search: UpstreamSearch,
-    part: Pick<RelayPreamble, 'pinning' | 'listenerId'>,
-    serviceUnreachable: ServiceUnreachable,
+    routing: Pick<RelayPreamble, 'pinning' | 'listenerId'>,
+    serviceUnreachable: ServiceUnreachableCallback,
   ): Upstream {
-    const { routeKey, kind, trace: recorded, proxyHeader: header } = search
-    const { namedAddress: clientAddress } = search
+    const { routeKey, kind, trace: requestTrace, proxyHeader: header } = search
+    const { clientIp: clientAddress } = search
     const hasTarget = search.targetHeader !== undefined
-    if (hasTarget && !node.features.has('targets')) return TAKES_NOTHING
+    if (hasTarget && !node.features.has('targets')) return UNUSABLE_UPSTREAM
     if (!node.isWorker) this.remoteRequests.with(node.id).inc()
-    const isTraced = recorded !== undefined && node.features.has('relays-traces')
-    const trace = isTraced ? recorded.attempt : undefined
+    const isTraced = requestTrace !== undefined && node.features.has('relays-traces')
+    const trace = isTraced ? requestTrace.attempt : undefined
     const proxyHeader = node.features.has('proxy-headers') ? header : undefined
     const hasLateTrailers = search.hasLateTrailers === true && node.features.has('late-trailers')
-    const announced = { trace, proxyHeader, hasLateTrailers, hasTarget }
-    const preamble = { routeKey, clientAddress, kind, tenantId: '', ...part, ...announced }
+    const negotiated = { trace, proxyHeader, hasLateTrailers, hasTarget }
+    const preamble = { routeKey, clientAddress, kind, tenantId: '', ...routing, ...negotiated }
     // A target that is down says nothing about the rest of its network.
     return this.relays.upstream(node, preamble, hasTarget ? () => {} : serviceUnreachable)
   }

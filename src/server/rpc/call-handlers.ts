@@ -1,7 +1,7 @@
 import type { Logger } from '../../log/logger.ts'
 import { assert } from '../../std/assert.ts'
 import { describeError } from '../../std/errors.ts'
-import type { HeldBudget } from '../../std/held-budget.ts'
+import type { ReceiveBudget } from '../../std/receive-budget.ts'
 import type { Stream } from '../../yamux/session.ts'
 import { CALL_BYTES_MAX, CallMessageReader, type CallMessage } from './call-message.ts'
 import type { CallHandler, CallingNode } from './call.ts'
@@ -20,19 +20,19 @@ export type CallResponse = { readonly result?: unknown } | { readonly error: str
 const CALLS_MAX = 256
 
 /** The error for RPCs that need an authenticated peer in a cluster without a secret. */
-export const SECRET_NEEDED =
+export const SECRET_NEEDED_MESSAGE =
   'nodes do this for each other only if all of them have the same cluster.secret'
 
 export interface CallHandlersOptions {
   readonly nodeId: string
   /** Whether peers are authenticated with `cluster.secret`. */
   readonly isAuthenticated: boolean
-  readonly budget: HeldBudget
+  readonly budget: ReceiveBudget
   readonly logger: Logger
   /** Set in a worker process, to forward RPCs instead of handling them locally. */
   readonly forwardCall?: ((call: CallPreamble, body: unknown) => Promise<CallResponse>) | undefined
   /** Runs an RPC in each of this process's workers and returns their results. */
-  readonly askWorkers?: ((name: string, body: unknown) => Promise<unknown[]>) | undefined
+  readonly callWorkers?: ((name: string, body: unknown) => Promise<unknown[]>) | undefined
 }
 
 type ReadMessage = Exclude<CallMessage, { readonly kind: 'lost' }>
@@ -60,11 +60,11 @@ export class CallHandlers {
    * Does not check `needsSecret`.
    */
   async run(name: string, body: unknown, caller: CallingNode): Promise<unknown> {
-    const { run, merge } = this.handlers.get(name) ?? unknownCall(name)
-    const own = await run(body, caller)
-    const { askWorkers } = this.options
-    if (askWorkers === undefined || merge === 'primary') return own
-    return merge([own, ...(await askWorkers(name, body))])
+    const { run, merge } = this.handlers.get(name) ?? throwUnknownCall(name)
+    const localResult = await run(body, caller)
+    const { callWorkers } = this.options
+    if (callWorkers === undefined || merge === 'primary') return localResult
+    return merge([localResult, ...(await callWorkers(name, body))])
   }
 
   /** Handles an RPC stream opened by a peer. `rest` holds the bytes received after the preamble. */
@@ -75,7 +75,7 @@ export class CallHandlers {
       isOpen = false
     }
     const respond = async (message: ReadMessage): Promise<void> => {
-      const response = await this.responseTo(call, message)
+      const response = await this.buildResponse(call, message)
       close()
       stream.write(encode(response, this.options.nodeId))
       stream.end()
@@ -93,7 +93,7 @@ export class CallHandlers {
     if (rest.length > 0) reader.data(rest)
   }
 
-  private async responseTo(call: CallPreamble, message: ReadMessage): Promise<CallResponse> {
+  private async buildResponse(call: CallPreamble, message: ReadMessage): Promise<CallResponse> {
     if (message.kind !== 'value') return { error: `the body of the call is ${message.reason}` }
     if (this.inFlight > CALLS_MAX) return { error: 'the node responds to too many calls' }
     const respond = this.options.forwardCall ?? this.respond
@@ -106,7 +106,7 @@ export class CallHandlers {
     body: unknown,
   ): Promise<CallResponse> => {
     if (this.handlers.get(name)?.needsSecret === true && !this.options.isAuthenticated) {
-      return { error: SECRET_NEEDED }
+      return { error: SECRET_NEEDED_MESSAGE }
     }
     try {
       return { result: await this.run(name, body, { nodeId: callerId }) }
@@ -118,7 +118,7 @@ export class CallHandlers {
   }
 }
 
-function unknownCall(name: string): never {
+function throwUnknownCall(name: string): never {
   throw new Error(`the node does not know the call ${name}`)
 }
 

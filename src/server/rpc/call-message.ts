@@ -1,4 +1,4 @@
-import type { HeldBudget, Holder, HolderSet } from '../../std/held-budget.ts'
+import type { ReceiveBudget, BufferHolder, BufferHolderSet } from '../../std/receive-budget.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 
@@ -11,37 +11,37 @@ export type CallMessage =
   | { readonly kind: 'invalid' | 'lost' | 'timeout'; readonly reason: string }
 
 /** Reads a stream to its end and parses it as one JSON value. Calls `done` exactly once. */
-export class CallMessageReader implements StreamHandler, Holder, HolderSet {
-  private readonly budget: HeldBudget
+export class CallMessageReader implements StreamHandler, BufferHolder, BufferHolderSet {
+  private readonly budget: ReceiveBudget
   private readonly done: (message: CallMessage) => void
   /** Set before the first byte arrives. */
   stream: Stream | undefined
   readonly client = ''
   heldBytes = 0
-  movedMs = 0
+  lastProgressMs = 0
   private chunks: Uint8Array[] = []
-  private isOver = false
+  private isFinished = false
 
   /** The bytes buffered until the message is complete are charged to `budget`. */
-  constructor(budget: HeldBudget, done: (message: CallMessage) => void) {
+  constructor(budget: ReceiveBudget, done: (message: CallMessage) => void) {
     this.budget = budget
     this.done = done
   }
 
   data(bytes: Uint8Array): void {
     this.stream?.consumed(bytes.length)
-    if (this.isOver) return
+    if (this.isFinished) return
     this.heldBytes += bytes.length
-    this.movedMs = performance.now()
+    this.lastProgressMs = performance.now()
     this.chunks.push(bytes)
     this.budget.join?.(this)
-    this.budget.hold(bytes.length, this.movedMs)
+    this.budget.hold(bytes.length, this.lastProgressMs)
     if (this.heldBytes > CALL_BYTES_MAX) {
       this.finish({ kind: 'invalid', reason: `more than ${CALL_BYTES_MAX} bytes` })
     }
   }
 
-  holders(): readonly Holder[] {
+  holders(): readonly BufferHolder[] {
     return [this]
   }
 
@@ -50,7 +50,7 @@ export class CallMessageReader implements StreamHandler, Holder, HolderSet {
   }
 
   end(): void {
-    if (!this.isOver) this.finish(parse(Buffer.concat(this.chunks)))
+    if (!this.isFinished) this.finish(parse(Buffer.concat(this.chunks)))
   }
 
   drain(): void {
@@ -77,10 +77,10 @@ export class CallMessageReader implements StreamHandler, Holder, HolderSet {
   }
 
   private finish(message: CallMessage): void {
-    if (this.isOver) return
-    this.isOver = true
+    if (this.isFinished) return
+    this.isFinished = true
     this.budget.leave?.(this)
-    this.budget.hold(-this.heldBytes, this.movedMs)
+    this.budget.hold(-this.heldBytes, this.lastProgressMs)
     this.chunks = []
     this.done(message)
   }

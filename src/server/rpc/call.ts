@@ -47,8 +47,8 @@ export function handler<Body, Result>(
   { parse, ...call }: Call<Body, Result>,
   respond: (body: Body, caller: CallingNode) => Result | Promise<Result>,
 ): CallHandler {
-  const run: CallHandler['run'] = async (sent, caller) => {
-    const body = parse(sent)
+  const run: CallHandler['run'] = async (rawBody, caller) => {
+    const body = parse(rawBody)
     if (body === undefined) throw new Error(`the body of the call ${call.name} is malformed`)
     return respond(body, caller)
   }

@@ -9,7 +9,7 @@ export interface MissingNode {
 }
 
 /** The results from the nodes that responded, and the errors of those that did not. */
-export interface Gathered<Result> {
+export interface GatherResult<Result> {
   readonly results: readonly Result[]
   readonly missing: readonly MissingNode[]
 }
@@ -20,7 +20,7 @@ export async function gather<Body, Result>(
   nodeIds: readonly string[],
   call: Call<Body, Result>,
   body: Body,
-): Promise<Gathered<Result>> {
+): Promise<GatherResult<Result>> {
   const results: Result[] = []
   const missing: MissingNode[] = []
   await Promise.all(

@@ -10,7 +10,7 @@ import { TcpTransport } from '../../mux/tcp-transport.ts'
 import { listen } from '../../net/socket/listen.ts'
 import { parseHostPort, type HostPort } from '../../std/host-port.ts'
 import { EndpointRegistry } from '../upstreams/registry.ts'
-import { SECRET_NEEDED } from './call-handlers.ts'
+import { SECRET_NEEDED_MESSAGE } from './call-handlers.ts'
 import { CALL_BYTES_MAX, CallMessageReader } from './call-message.ts'
 import { defineCall, handler, textBody } from './call.ts'
 import { reachableIds, gather } from './gather.ts'
@@ -66,14 +66,14 @@ async function startMember(nodeId: string, { isAuthenticated = true } = {}): Pro
     server.close()
   })
   const table = new ClusterTable(nodeId, { random: Math.random, inFlight: () => 0 })
-  const runOwn = async (name: string, body: unknown) => sessions.calls.run(name, body, { nodeId })
-  const calls = new NodeCalls({ nodeId, table, sessions, budget: BUDGET, runOwn })
+  const runLocal = async (name: string, body: unknown) => sessions.calls.run(name, body, { nodeId })
+  const calls = new NodeCalls({ nodeId, table, sessions, budget: BUDGET, runLocal })
   return { calls, table, sessions, address: `127.0.0.1:${port}`, sockets }
 }
 
 function introduce({ table }: Member, id: string, address: string, features = 'node-calls'): void {
-  table.joined(id, address, 0)
-  table.upserted(id, FEATURES_KEY, features, 0)
+  table.addNode(id, address, 0)
+  table.upsertKey(id, FEATURES_KEY, features, 0)
 }
 
 async function twoMembers(options?: {
@@ -194,7 +194,7 @@ test('NodeCalls: rejects state-changing calls from peers without a cluster secre
   const change = vi.fn()
   respond(callee, named('change', true), change)
   respond(callee, named('read'), () => 'content')
-  await expect(caller.calls.call('b', named('change'), null)).rejects.toThrow(SECRET_NEEDED)
+  await expect(caller.calls.call('b', named('change'), null)).rejects.toThrow(SECRET_NEEDED_MESSAGE)
   expect(change).not.toHaveBeenCalled()
   expect(await caller.calls.call('b', named('read'), null)).toBe('content')
 })
@@ -209,7 +209,7 @@ test('NodeCalls: gather calls all nodes and reports each result or error separat
   introduce(caller, 'gone', `127.0.0.1:${port}`)
   introduce(caller, 'old', callee.address, '')
   introduce(caller, 'unreachable', callee.address)
-  caller.table.unreachable('unreachable', 0)
+  caller.table.markUnreachable('unreachable', 0)
   const nodeIds = reachableIds(caller.table).slice(1)
   expect(await gather(caller.calls, nodeIds, named('name'), null)).toEqual({
     results: ['b'],

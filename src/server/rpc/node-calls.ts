@@ -1,7 +1,7 @@
 import type { ClusterTable } from '../../cluster/cluster-table.ts'
 import type { ClusterNode } from '../../cluster/node.ts'
 import { CodedError, describeError } from '../../std/errors.ts'
-import type { HeldBudget } from '../../std/held-budget.ts'
+import type { ReceiveBudget } from '../../std/receive-budget.ts'
 import { YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import type { CallPreamble } from './call-handlers.ts'
@@ -46,8 +46,8 @@ export interface NodeCallsOptions {
     openCall(node: ClusterNode, call: CallPreamble, handler: StreamHandler): Stream | undefined
   }
   /** Runs an RPC that the local node addresses to itself. */
-  readonly runOwn: (name: string, body: unknown) => Promise<unknown>
-  readonly budget: HeldBudget
+  readonly runLocal: (name: string, body: unknown) => Promise<unknown>
+  readonly budget: ReceiveBudget
 }
 
 /**
@@ -74,9 +74,9 @@ export class NodeCalls implements Calls {
     body: Body,
     timeoutMs = TIMEOUT_MS,
   ): Promise<Result> {
-    const { table, runOwn } = this.options
+    const { table, runLocal } = this.options
     if (nodeId === this.options.nodeId) {
-      return (await runOwn(name, body).catch((error: unknown) => {
+      return (await runLocal(name, body).catch((error: unknown) => {
         throw new NodeCallError('failed', describeError(error), { cause: error })
       })) as Result
     }
@@ -107,19 +107,19 @@ export class NodeCalls implements Calls {
       return reader.stream.end()
     })
     clearTimeout(timer)
-    return resultOf(message, node.id)
+    return unwrapResult(message, node.id)
   }
 }
 
-const CODES = { invalid: 'failed', lost: 'lost', timeout: 'timeout' } as const
+const ERROR_CODES = { invalid: 'failed', lost: 'lost', timeout: 'timeout' } as const
 
 /**
  * Returns the result from a response. Throws a NodeCallError for an error response or a failed
  * read.
  */
-function resultOf(message: CallMessage, nodeId: string): unknown {
+function unwrapResult(message: CallMessage, nodeId: string): unknown {
   if (message.kind !== 'value') {
-    throw new NodeCallError(CODES[message.kind], `node ${nodeId}: ${message.reason}`)
+    throw new NodeCallError(ERROR_CODES[message.kind], `node ${nodeId}: ${message.reason}`)
   }
   const response = message.value as Partial<Record<'result' | 'error' | 'node', unknown>> | null
   if (typeof response !== 'object' || response === null) {

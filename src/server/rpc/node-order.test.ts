@@ -6,12 +6,12 @@ import { NodeOrder } from './node-order.ts'
 /** Creates the order as seen by `n2`, among nodes that started one after another. */
 function cluster() {
   const table = new ClusterTable('n2', { random: Math.random, inFlight: () => 0 })
-  for (const id of ['n4', 'n3', 'n1']) table.joined(id, `${id}:1`, 0)
-  for (const { id } of table.nodes()) table.upserted(id, FEATURES_KEY, 'node-calls', 0)
+  for (const id of ['n4', 'n3', 'n1']) table.addNode(id, `${id}:1`, 0)
+  for (const { id } of table.nodes()) table.upsertKey(id, FEATURES_KEY, 'node-calls', 0)
   const order = new NodeOrder({
     nodeId: 'n2',
     nodes: () => table.nodes(),
-    startOf: (id) => Number(id.slice(1)) * 1_000,
+    getStartMs: (id) => Number(id.slice(1)) * 1_000,
   })
   return { table, order, ids: () => order.peers() }
 }
@@ -19,16 +19,16 @@ function cluster() {
 test('NodeOrder: ranks the oldest node first', () => {
   const { order, ids, table } = cluster()
   expect([order.rank, ids()]).toEqual([1, ['n1', 'n3', 'n4']])
-  table.unreachable('n1', 0)
+  table.markUnreachable('n1', 0)
   expect([order.rank, ids()]).toEqual([0, ['n3', 'n4']])
 })
 
 test('NodeOrder: ranks a stopping node last and excludes nodes without RPC support', () => {
   const { order, ids, table } = cluster()
-  table.upserted('n1', LEAVING_KEY, 'true', 0)
+  table.upsertKey('n1', LEAVING_KEY, 'true', 0)
   expect([order.rank, ids()]).toEqual([0, ['n3', 'n4', 'n1']])
-  table.upserted('n2', LEAVING_KEY, 'true', 0)
+  table.upsertKey('n2', LEAVING_KEY, 'true', 0)
   expect(order.rank).toBe(3)
-  table.upserted('n3', FEATURES_KEY, 'avoid-node', 0)
+  table.upsertKey('n3', FEATURES_KEY, 'avoid-node', 0)
   expect([order.rank, ids()]).toEqual([2, ['n4', 'n1']])
 })

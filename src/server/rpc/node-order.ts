@@ -1,11 +1,11 @@
 import type { NodeFeature } from '../../protocol/features.ts'
 import type { ClusterNode } from '../../cluster/node.ts'
 
-export interface NodeOrderSources {
+export interface NodeOrderDependencies {
   readonly nodeId: string
   readonly nodes: () => Iterable<ClusterNode>
   /** Returns a node's gossiped process start time, or undefined if it is not known yet. */
-  readonly startOf: (nodeId: string) => number | undefined
+  readonly getStartMs: (nodeId: string) => number | undefined
 }
 
 /**
@@ -14,25 +14,25 @@ export interface NodeOrderSources {
  * oldest has seen the same events. Nodes that are shutting down come last.
  */
 export class NodeOrder {
-  private readonly sources: NodeOrderSources
+  private readonly dependencies: NodeOrderDependencies
 
-  constructor(sources: NodeOrderSources) {
-    this.sources = sources
+  constructor(dependencies: NodeOrderDependencies) {
+    this.dependencies = dependencies
   }
 
   /** The local node's position in the order. 0 means that it is the coordinator. */
   get rank(): number {
-    const { nodeId, nodes } = this.sources
+    const { nodeId, nodes } = this.dependencies
     const all = [...nodes()]
     const self = all.find(({ id }) => id === nodeId)
     if (self === undefined) return 0
-    return this.others(all).filter((node) => this.isBefore(node, self)).length
+    return this.filterPeers(all).filter((node) => this.isBefore(node, self)).length
   }
 
   /** Returns the IDs of the peers that exchange events with this node, oldest first. */
   peers(): readonly string[] {
-    const others = this.others([...this.sources.nodes()])
-    return others.toSorted((a, b) => (this.isBefore(a, b) ? -1 : 1)).map(({ id }) => id)
+    const filterPeers = this.filterPeers([...this.dependencies.nodes()])
+    return filterPeers.toSorted((a, b) => (this.isBefore(a, b) ? -1 : 1)).map(({ id }) => id)
   }
 
   /**
@@ -40,37 +40,39 @@ export class NodeOrder {
    * `feature`.
    */
   firstWith(feature: NodeFeature): string {
-    const { nodeId, nodes } = this.sources
+    const { nodeId, nodes } = this.dependencies
     const all = [...nodes()]
-    const others = this.others(all).filter(({ features }) => features.has(feature))
-    const able = [...all.filter(({ id }) => id === nodeId), ...others]
-    return able.toSorted((a, b) => (this.isBefore(a, b) ? -1 : 1))[0]?.id ?? nodeId
+    const filterPeers = this.filterPeers(all).filter(({ features }) => features.has(feature))
+    const candidates = [...all.filter(({ id }) => id === nodeId), ...filterPeers]
+    return candidates.toSorted((a, b) => (this.isBefore(a, b) ? -1 : 1))[0]?.id ?? nodeId
   }
 
   /** Returns a node's start time, which distinguishes successive processes with the same ID. */
   startedMs(nodeId: string): number | undefined {
-    return this.sources.startOf(nodeId)
+    return this.dependencies.getStartMs(nodeId)
   }
 
   /** Whether a node may still come back: it is known to the cluster and has not left. */
   mayReturn(nodeId: string): boolean {
-    return [...this.sources.nodes()].some(({ id, status }) => id === nodeId && status !== 'left')
+    return [...this.dependencies.nodes()].some(
+      ({ id, status }) => id === nodeId && status !== 'left',
+    )
   }
 
-  private others(nodes: readonly ClusterNode[]): readonly ClusterNode[] {
+  private filterPeers(nodes: readonly ClusterNode[]): readonly ClusterNode[] {
     return nodes.filter(
       ({ id, status, features }) =>
-        id !== this.sources.nodeId && status === 'reachable' && features.has('node-calls'),
+        id !== this.dependencies.nodeId && status === 'reachable' && features.has('node-calls'),
     )
   }
 
   private isBefore(left: ClusterNode, right: ClusterNode): boolean {
     if (left.isLeaving !== right.isLeaving) return right.isLeaving
-    const [leftMs, rightMs] = [this.startOf(left), this.startOf(right)]
+    const [leftMs, rightMs] = [this.getStartOrInfinity(left), this.getStartOrInfinity(right)]
     return leftMs === rightMs ? left.id < right.id : leftMs < rightMs
   }
 
-  private startOf({ id }: ClusterNode): number {
-    return this.sources.startOf(id) ?? Number.POSITIVE_INFINITY
+  private getStartOrInfinity({ id }: ClusterNode): number {
+    return this.dependencies.getStartMs(id) ?? Number.POSITIVE_INFINITY
   }
 }

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { compareNaturally } from '../../std/natural-order.ts'
-import { pageOf, type SortKey } from './page.ts'
+import { paginate, type SortKey } from './page.ts'
 
 interface Item {
   readonly rank: number
@@ -20,7 +20,7 @@ test('paginate: concatenating all pages yields the sorted list', () => {
       const found: Item[] = []
       let cursor: string | undefined
       do {
-        const page = pageOf(all, { keyOf, limit, cursor })
+        const page = paginate(all, { getKey: keyOf, limit, cursor })
         found.push(...page.items)
         cursor = page.next
       } while (cursor !== undefined)
@@ -35,16 +35,16 @@ test('paginate: concatenating all pages yields the sorted list', () => {
 
 test('paginate: items added or removed between pages do not shift the others', () => {
   const named = (...names: string[]) => names.map((name) => ({ rank: 0, name }))
-  const first = pageOf(named('b', 'd', 'f', 'h'), { keyOf, limit: 2 })
+  const first = paginate(named('b', 'd', 'f', 'h'), { getKey: keyOf, limit: 2 })
   const cursor = first.next
-  const second = pageOf(named('a', 'd', 'e', 'f', 'h'), { keyOf, limit: 9, cursor })
+  const second = paginate(named('a', 'd', 'e', 'f', 'h'), { getKey: keyOf, limit: 9, cursor })
   expect(second.items.map(({ name }) => name)).toEqual(['e', 'f', 'h'])
 })
 
 test('paginate: a cursor keeps its position among names in natural order', () => {
   const pumps = [10, 9, 100, 2].map((number) => ({ rank: 0, name: `pump-${number}` }))
-  const first = pageOf(pumps, { keyOf, limit: 2 })
-  const second = pageOf(pumps, { keyOf, limit: 2, cursor: first.next })
+  const first = paginate(pumps, { getKey: keyOf, limit: 2 })
+  const second = paginate(pumps, { getKey: keyOf, limit: 2, cursor: first.next })
   const names = [...first.items, ...second.items].map(({ name }) => name)
   expect(names).toEqual(['pump-2', 'pump-9', 'pump-10', 'pump-100'])
 })
@@ -52,7 +52,7 @@ test('paginate: a cursor keeps its position among names in natural order', () =>
 test.each(['', 'x', 'e30', Buffer.from('[1]').toString('base64url')])(
   'paginate: the invalid cursor %j restarts from the first page',
   (cursor) => {
-    const page = pageOf([{ rank: 0, name: 'a' }], { keyOf, limit: 1, cursor })
+    const page = paginate([{ rank: 0, name: 'a' }], { getKey: keyOf, limit: 1, cursor })
     expect(page.items).toHaveLength(1)
   },
 )

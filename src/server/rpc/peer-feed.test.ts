@@ -23,7 +23,7 @@ class World {
       },
     },
     order: { peers: () => this.peers, mayReturn: (nodeId) => !this.gone.has(nodeId) },
-    received: (message) => this.received.push(message),
+    onMessage: (message) => this.received.push(message),
   })
 
   async pass(ms = 0): Promise<void> {

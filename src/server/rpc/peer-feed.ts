@@ -9,18 +9,18 @@ interface PeerFeedOptions {
   readonly name: string
   readonly order: Pick<NodeOrder, 'peers' | 'mayReturn'>
   /** Handles a message from a peer. The message has not been validated. */
-  readonly received: (message: unknown) => void
+  readonly onMessage: (message: unknown) => void
   readonly timers?: Timers
 }
 
 /** The maximum queue length per peer. Beyond it, the oldest messages are dropped. */
-const WAITING_MAX = 10_000
+const QUEUE_MAX = 10_000
 
 /** The maximum number of messages per RPC, which keeps it well below the size limit. */
 const BATCH_MAX = 1_000
 
 /** The error codes for RPCs that did not reach the peer or whose response was lost. */
-const LOST: ReadonlySet<string> = new Set(['unknown-node', 'lost', 'timeout'])
+const RETRYABLE_CODES: ReadonlySet<string> = new Set(['unknown-node', 'lost', 'timeout'])
 
 const RETRY_MS = 1_000
 const TIMEOUT_MS = 5_000
@@ -41,11 +41,13 @@ export class PeerFeed<Message> {
   private readonly queues = new Map<string, Message[]>()
 
   constructor(options: PeerFeedOptions) {
-    const { name, received } = options
+    const { name, onMessage } = options
     this.options = options
     const parse = (body: unknown) => (Array.isArray(body) ? body : undefined)
     this.call = defineCall({ name, parse, merge: 'primary' })
-    this.handler = handler(this.call, (messages) => messages.forEach((sent) => received(sent)))
+    this.handler = handler(this.call, (messages) =>
+      messages.forEach((message) => onMessage(message)),
+    )
   }
 
   /** Whether any peer that has not left still has undelivered messages. */
@@ -55,25 +57,25 @@ export class PeerFeed<Message> {
 
   send(message: Message): void {
     for (const nodeId of new Set([...this.queues.keys(), ...this.options.order.peers()])) {
-      const waiting = this.queues.get(nodeId)
-      if (waiting === undefined) void this.serve(nodeId, [message])
-      else if (waiting.push(message) > WAITING_MAX) waiting.shift()
+      const queue = this.queues.get(nodeId)
+      if (queue === undefined) void this.drainQueue(nodeId, [message])
+      else if (queue.push(message) > QUEUE_MAX) queue.shift()
     }
   }
 
   /** Drains a peer's queue, including messages added in the meantime. */
-  private async serve(nodeId: string, waiting: Message[]): Promise<void> {
+  private async drainQueue(nodeId: string, queue: Message[]): Promise<void> {
     const { calls, order, timers = SYSTEM_TIMERS } = this.options
-    this.queues.set(nodeId, waiting)
-    while (waiting.length > 0) {
-      const batch = waiting.splice(0, BATCH_MAX)
+    this.queues.set(nodeId, queue)
+    while (queue.length > 0) {
+      const batch = queue.splice(0, BATCH_MAX)
       try {
         await calls.call(nodeId, this.call, batch, TIMEOUT_MS)
       } catch (error) {
         // Do not retry a batch that the peer rejected, since it would be rejected again.
-        if (!LOST.has(errorCode(error) ?? '')) continue
+        if (!RETRYABLE_CODES.has(errorCode(error) ?? '')) continue
         if (!order.mayReturn(nodeId)) break
-        waiting.unshift(...batch)
+        queue.unshift(...batch)
         await timers.wait(RETRY_MS)
       }
     }

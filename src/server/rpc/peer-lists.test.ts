@@ -17,7 +17,7 @@ function worldOf(held: Readonly<Record<string, string[]>>) {
       calls: calls.from(id),
       order: { peers: () => [...peers.keys()], startedMs: (peer) => peers.get(peer) },
       timers: { nowMs: () => second * 1_000 },
-      news: { name: 'news', received: () => {} },
+      updates: { name: 'news', onMessage: () => {} },
       digest: { name: 'digest', ids: () => ids },
       lists: [
         { name: 'later', isOptional: true, items: () => [], merge: () => {} },

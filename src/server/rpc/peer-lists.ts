@@ -10,25 +10,25 @@ import { defineListCall, listHandler, readList } from './peer-pages.ts'
  * A new peer is read a second time after this delay, because it pushes updates only once it has
  * discovered this node too.
  */
-const AGAIN_MS = 5_000
-const READS = 2
+const REREAD_DELAY_MS = 5_000
+const INITIAL_READS = 2
 
 const RETRY_MS = 1_000
 
 /** After this many failed reads a peer is skipped until it reconnects or restarts. */
 const FAILURES_MAX = 30
 
-const COMPARE_MS = 10_000
+const COMPARE_INTERVAL_MS = 10_000
 
-export interface PeerListsParts {
+export interface PeerListsDependencies {
   readonly calls: Calls
   readonly order: Pick<NodeOrder, 'peers' | 'startedMs' | 'mayReturn'>
   readonly timers: Timers
 }
 
 /** Each `name` is an RPC name. Data received from peers has not been validated. */
-export interface PeerListsOptions extends PeerListsParts {
-  readonly news: { readonly name: string; readonly received: (message: unknown) => void }
+export interface PeerListsOptions extends PeerListsDependencies {
+  readonly updates: { readonly name: string; readonly onMessage: (message: unknown) => void }
   /** `ids` returns the IDs of the local items, in any order. */
   readonly digest: { readonly name: string; readonly ids: () => readonly string[] }
   /** The lists to replicate, in the order in which they are read. */
@@ -45,10 +45,10 @@ export interface PeerListsOptions extends PeerListsParts {
    */
   readonly keys?: () => Iterable<string>
   /** Runs before reading a new or returning peer. If it rejects, the read counts as failed. */
-  readonly met?: ((nodeId: string) => Promise<void>) | undefined
+  readonly beforeRead?: ((nodeId: string) => Promise<void>) | undefined
 }
 
-interface Peer {
+interface PeerSyncState {
   readonly startedMs: number | undefined
   readsLeft: number
   failures: number
@@ -74,19 +74,19 @@ interface Peer {
  */
 export class PeerLists<Message> {
   readonly handlers: readonly CallHandler[]
-  readonly news: PeerFeed<Message>
+  readonly updates: PeerFeed<Message>
   private readonly options: PeerListsOptions
   private readonly digestCall: Call<null, string>
-  private readonly peers = new Map<string, Peer>()
+  private readonly peers = new Map<string, PeerSyncState>()
   private compareAtMs: number | undefined
-  private turn = 0
+  private compareIndex = 0
 
   constructor(options: PeerListsOptions) {
     this.options = options
-    this.news = new PeerFeed({ ...options, ...options.news })
+    this.updates = new PeerFeed({ ...options, ...options.updates })
     this.digestCall = defineCall({ name: options.digest.name, parse: noBody, merge: 'primary' })
     this.handlers = [
-      this.news.handler,
+      this.updates.handler,
       handler(this.digestCall, () => this.digest()),
       ...options.lists.map(({ name, items }) => listHandler(defineListCall(name), items)),
     ]
@@ -95,8 +95,8 @@ export class PeerLists<Message> {
   /** Whether the first read of any peer is still outstanding. */
   get isBehind(): boolean {
     return this.options.order.peers().some((id) => {
-      const { readsLeft = READS, failures = 0 } = this.peers.get(id) ?? {}
-      return readsLeft === READS && failures === 0
+      const { readsLeft = INITIAL_READS, failures = 0 } = this.peers.get(id) ?? {}
+      return readsLeft === INITIAL_READS && failures === 0
     })
   }
 
@@ -110,42 +110,48 @@ export class PeerLists<Message> {
     for (const [id, { startedMs }] of this.peers) {
       if (!ids.includes(id) || startedMs !== order.startedMs(id)) this.peers.delete(id)
     }
-    this.compareAtMs ??= nowMs + COMPARE_MS
+    this.compareAtMs ??= nowMs + COMPARE_INTERVAL_MS
     const isDue = nowMs >= this.compareAtMs
-    if (isDue) this.compareAtMs = nowMs + COMPARE_MS
-    const compared = isDue ? ids[this.turn++ % ids.length] : undefined
+    if (isDue) this.compareAtMs = nowMs + COMPARE_INTERVAL_MS
+    const comparedId = isDue ? ids[this.compareIndex++ % ids.length] : undefined
     const reads = ids.map(async (id) => {
-      const fresh = { startedMs: order.startedMs(id), readsLeft: READS, failures: 0, dueMs: nowMs }
-      const peer: Peer = this.peers.get(id) ?? fresh
+      const initialState = {
+        startedMs: order.startedMs(id),
+        readsLeft: INITIAL_READS,
+        failures: 0,
+        dueMs: nowMs,
+      }
+      const peer: PeerSyncState = this.peers.get(id) ?? initialState
       this.peers.set(id, peer)
-      const ended = () => void (peer.reading = undefined)
+      const clearReading = () => void (peer.reading = undefined)
       if (peer.readsLeft > 0 && peer.failures < FAILURES_MAX && nowMs >= peer.dueMs) {
-        peer.reading ??= this.catchUp(id, peer, nowMs).then(ended)
+        peer.reading ??= this.catchUp(id, peer, nowMs).then(clearReading)
       }
       // Ignore a failed comparison. The peer is compared again on its next turn.
-      if (id === compared) peer.reading ??= this.compare(id, peer).then(ended, ended)
+      if (id === comparedId)
+        peer.reading ??= this.compare(id, peer).then(clearReading, clearReading)
       return peer.reading
     })
     await Promise.all(reads)
   }
 
-  private async catchUp(nodeId: string, peer: Peer, nowMs: number): Promise<void> {
+  private async catchUp(nodeId: string, peer: PeerSyncState, nowMs: number): Promise<void> {
     try {
-      await this.options.met?.(nodeId)
+      await this.options.beforeRead?.(nodeId)
       await this.read(nodeId)
       peer.readsLeft -= 1
-      peer.dueMs = nowMs + AGAIN_MS
+      peer.dueMs = nowMs + REREAD_DELAY_MS
     } catch {
       peer.failures += 1
       peer.dueMs = nowMs + RETRY_MS
     }
   }
 
-  private async compare(nodeId: string, peer: Peer): Promise<void> {
-    const theirs = await this.options.calls.call(nodeId, this.digestCall, null)
-    const own = this.digest()
-    const digests = `${own} ${theirs}`
-    if (own === theirs || peer.digests === digests) return
+  private async compare(nodeId: string, peer: PeerSyncState): Promise<void> {
+    const remoteDigest = await this.options.calls.call(nodeId, this.digestCall, null)
+    const localDigest = this.digest()
+    const digests = `${localDigest} ${remoteDigest}`
+    if (localDigest === remoteDigest || peer.digests === digests) return
     await this.read(nodeId)
     peer.digests = digests
   }

@@ -1,8 +1,8 @@
-import { shaped } from '../../std/shape.ts'
+import { shapeValidator } from '../../std/shape.ts'
 import { type Call, defineCall, type CallHandler, handler, type Calls } from './call.ts'
 
 /** The number of items per response, which keeps it well below the RPC size limit. */
-const PAGE = 2_000
+const PAGE_SIZE = 2_000
 
 /**
  * An RPC that reads the list named `of`, starting at index `from`. Returns null if there is no such
@@ -14,7 +14,11 @@ export type ListCall = Call<
 >
 
 export function defineListCall(name: string): ListCall {
-  return defineCall({ name, parse: shaped({ of: 'text', from: 'integer' }), merge: 'primary' })
+  return defineCall({
+    name,
+    parse: shapeValidator({ of: 'text', from: 'integer' }),
+    merge: 'primary',
+  })
 }
 
 /**
@@ -26,7 +30,7 @@ export function listHandler(
 ): CallHandler {
   return handler(call, ({ of, from }) => {
     const items = list(of)
-    return items === undefined ? null : [...items].slice(from, from + PAGE)
+    return items === undefined ? null : [...items].slice(from, from + PAGE_SIZE)
   })
 }
 
@@ -39,7 +43,8 @@ export async function readList(
 ): Promise<readonly unknown[] | undefined> {
   const pages = await readPages(calls, nodeId, call, {
     first: { of, from: 0 },
-    next: (page, { from }) => (page?.length === PAGE ? { of, from: from + PAGE } : undefined),
+    next: (page, { from }) =>
+      page?.length === PAGE_SIZE ? { of, from: from + PAGE_SIZE } : undefined,
   })
   return pages.every(Array.isArray) ? pages.flat() : undefined
 }
@@ -48,7 +53,7 @@ export async function readList(
 interface Paging<Body, Page> {
   readonly first: Body
   /** Returns the request body for the next page, or undefined after the last page. */
-  readonly next: (page: Page, asked: Body) => Body | undefined
+  readonly next: (page: Page, request: Body) => Body | undefined
   readonly timeoutMs?: number
 }
 

@@ -1,7 +1,7 @@
 import type { TenantConfig } from '../../auth/settings.ts'
 import type { GaugeReading, Metrics } from '../../metrics/metrics.ts'
 import { assert } from '../../std/assert.ts'
-import { ByteRate } from '../upstreams/rate-limiter.ts'
+import { BandwidthLimiter } from '../upstreams/bandwidth-limiter.ts'
 
 /** A tenant limit, as used in the `limit` label of `piko_tenant_limits_exceeded_total`. */
 export type TenantLimit = 'endpoints' | 'connections' | 'requests' | 'bytes'
@@ -16,10 +16,10 @@ interface Usage {
   readonly endpoints: Map<string, number>
   connections: number
   /** Tunnels that are only finishing their streams. They do not count in `connections`. */
-  aside: number
+  drainingTunnels: number
   requests: number
   /** Undefined if bandwidth is unlimited. */
-  rate: ByteRate | undefined
+  rate: BandwidthLimiter | undefined
 }
 
 interface Quota {
@@ -28,7 +28,7 @@ interface Quota {
 }
 
 /** One process's use of a tenant's quotas, as reported to the node's other processes. */
-export interface TenantUse {
+export interface ProcessUsage {
   readonly tenantId: string
   /** Empty if the tenant has no endpoint limit. */
   readonly endpoints: readonly string[]
@@ -37,7 +37,7 @@ export interface TenantUse {
 }
 
 /** The combined usage of the other processes. */
-interface OtherUse {
+interface OtherProcessesUsage {
   readonly endpoints: ReadonlySet<string>
   readonly connections: number
   readonly requests: number
@@ -47,9 +47,9 @@ interface OtherUse {
  * A tenant may have at least this many draining tunnels even if its tunnel limit is lower, because
  * outages recur.
  */
-const ASIDE_TUNNELS_MIN = 8
+const DRAINING_TUNNELS_MIN = 8
 
-const NO_USE: OtherUse = { endpoints: new Set(), connections: 0, requests: 0 }
+const NO_USAGE: OtherProcessesUsage = { endpoints: new Set(), connections: 0, requests: 0 }
 
 export interface TenantUsage {
   readonly tenantId: string
@@ -61,15 +61,15 @@ export interface TenantUsage {
 /** Tracks each tenant's usage of this node and enforces the tenant limits. */
 export class TenantQuotas {
   private readonly usages: Map<string, Usage>
-  private readonly exceeded: (tenantId: string, limit: TenantLimit) => void
+  private readonly onExceeded: (tenantId: string, limit: TenantLimit) => void
   private readonly processCount: number
   /**
    * The usage of this node's other processes, which counts towards the limits. May include tenants
    * that this process does not know yet.
    */
-  private readonly others = new Map<string, OtherUse>()
+  private readonly otherProcesses = new Map<string, OtherProcessesUsage>()
   /** Tenants whose usage has not been reported to the other processes yet. */
-  private readonly changed = new Set<string>()
+  private readonly changedTenants = new Set<string>()
 
   /**
    * `onExceeded` is called for each rejected tunnel and request. `processCount` is the number of
@@ -77,27 +77,27 @@ export class TenantQuotas {
    */
   constructor(
     tenants: readonly TenantConfig[],
-    exceeded: (tenantId: string, limit: TenantLimit) => void,
+    onExceeded: (tenantId: string, limit: TenantLimit) => void,
     processCount = 1,
   ) {
-    this.exceeded = exceeded
+    this.onExceeded = onExceeded
     this.processCount = processCount
-    this.usages = new Map(tenants.map((tenant) => [tenant.id, this.unused(tenant)]))
+    this.usages = new Map(tenants.map((tenant) => [tenant.id, this.createUsage(tenant)]))
   }
 
   /** Creates quotas and registers their metrics. */
-  static measured(
+  static withMetrics(
     tenants: readonly TenantConfig[],
     metrics: Metrics,
     processCount?: number,
   ): TenantQuotas {
-    const exceeded = metrics.counterFamily(
+    const exceededCounters = metrics.counterFamily(
       'piko_tenant_limits_exceeded_total',
       'Listeners and requests rejected because of a tenant limit.',
       ['tenant', 'limit'],
     )
     const count = (tenantId: string, limit: TenantLimit): void =>
-      exceeded.with(tenantId, limit).inc()
+      exceededCounters.with(tenantId, limit).inc()
     const quotas = new TenantQuotas(tenants, count, processCount)
     metrics.gauge(
       'piko_tenant_usage',
@@ -107,7 +107,7 @@ export class TenantQuotas {
     metrics.gauge(
       'piko_tenant_limit',
       "Each tenant's configured limits on this node.",
-      () => limitsOf(quotas.usages.values()),
+      () => toLimitReadings(quotas.usages.values()),
       'first',
     )
     return quotas
@@ -118,13 +118,13 @@ export class TenantQuotas {
    */
   setTenant(id: string, tenant: TenantConfig | undefined): void {
     const usage = this.usages.get(id)
-    if (usage !== undefined) this.noteIfInUse(usage)
+    if (usage !== undefined) this.markChangedIfInUse(usage)
     if (tenant === undefined) return void this.usages.delete(id)
-    if (usage === undefined) return void this.usages.set(id, this.unused(tenant))
+    if (usage === undefined) return void this.usages.set(id, this.createUsage(tenant))
     const { limits } = tenant
     if (limits.bytesPerSecond !== usage.limits.bytesPerSecond) usage.rate = this.newRate(limits)
     usage.limits = limits
-    this.noteIfInUse(usage)
+    this.markChangedIfInUse(usage)
   }
 
   private get readings(): GaugeReading {
@@ -150,21 +150,21 @@ export class TenantQuotas {
     const usage = this.usages.get(tenantId)
     if (usage === undefined) return () => {}
     const { limits, endpoints } = usage
-    const others = this.others.get(tenantId) ?? NO_USE
-    if (isReached(limits.connections, usage.connections + others.connections)) {
+    const otherProcesses = this.otherProcesses.get(tenantId) ?? NO_USAGE
+    if (isReached(limits.connections, usage.connections + otherProcesses.connections)) {
       return this.refuse(usage, 'connections')
     }
     const tunnels = endpoints.get(endpointId) ?? 0
-    const isNew = tunnels === 0 && !others.endpoints.has(endpointId)
-    if (isNew && isReached(limits.endpoints, endpointCount(usage, others))) {
+    const isNew = tunnels === 0 && !otherProcesses.endpoints.has(endpointId)
+    if (isNew && isReached(limits.endpoints, endpointCount(usage, otherProcesses))) {
       return this.refuse(usage, 'endpoints')
     }
     usage.connections += 1
     endpoints.set(endpointId, tunnels + 1)
-    this.noteChange(usage)
+    this.markChanged(usage)
     return once(() => {
       closeTunnel(usage, endpointId)
-      this.noteChange(usage)
+      this.markChanged(usage)
     })
   }
 
@@ -173,13 +173,17 @@ export class TenantQuotas {
    * like regular ones, or a tenant's agents could hold any number of them. Returns undefined if the
    * limit is reached.
    */
-  setTunnelAside(tenantId: string): Release | undefined {
+  addDrainingTunnel(tenantId: string): Release | undefined {
     const usage = this.usages.get(tenantId)
     if (usage === undefined) return () => {}
     const { connections } = usage.limits
-    if (usage.aside >= ASIDE_TUNNELS_MIN && isReached(connections, usage.aside)) return undefined
-    usage.aside += 1
-    return once(() => void (usage.aside -= 1))
+    if (
+      usage.drainingTunnels >= DRAINING_TUNNELS_MIN &&
+      isReached(connections, usage.drainingTunnels)
+    )
+      return undefined
+    usage.drainingTunnels += 1
+    return once(() => void (usage.drainingTunnels -= 1))
   }
 
   /** Acquires quota for a client request or connection, or returns the limit that was exceeded. */
@@ -187,82 +191,83 @@ export class TenantQuotas {
     const usage = this.usages.get(tenantId)
     if (usage === undefined) return () => {}
     const { limits, rate } = usage
-    const others = this.others.get(tenantId) ?? NO_USE
-    if (isReached(limits.requestsInFlight, usage.requests + others.requests)) {
+    const otherProcesses = this.otherProcesses.get(tenantId) ?? NO_USAGE
+    if (isReached(limits.requestsInFlight, usage.requests + otherProcesses.requests)) {
       return this.refuse(usage, 'requests')
     }
-    if (rate?.isBehind === true) return this.refuse(usage, 'bytes')
+    if (rate?.isSaturated === true) return this.refuse(usage, 'bytes')
     usage.requests += 1
-    this.noteChange(usage)
+    this.markChanged(usage)
     return once(() => {
       usage.requests -= 1
-      this.noteChange(usage)
+      this.markChanged(usage)
     })
   }
 
   /** Returns the tenant's bandwidth limiter, or undefined if it is unlimited. */
-  rateOf(tenantId: string): ByteRate | undefined {
+  getRate(tenantId: string): BandwidthLimiter | undefined {
     return this.usages.get(tenantId)?.rate
   }
 
   /** Returns this process's usage for each tenant whose usage changed since the last call. */
-  changedUse(): TenantUse[] {
-    const uses = Array.from(this.changed, (tenantId) => {
+  takeChangedUsage(): ProcessUsage[] {
+    const usages = Array.from(this.changedTenants, (tenantId) => {
       const usage = this.usages.get(tenantId)
       // Changes are not reported for unlimited tenants, so clear their usage in the other
       // processes.
-      if (usage === undefined || !isLimited(usage)) return { ...NO_USE, tenantId, endpoints: [] }
+      if (usage === undefined || !isLimited(usage)) return { ...NO_USAGE, tenantId, endpoints: [] }
       const { limits, endpoints, connections, requests } = usage
       const names = limits.endpoints > 0 ? [...endpoints.keys()] : []
       return { tenantId, endpoints: names, connections, requests }
     })
-    this.changed.clear()
-    return uses
+    this.changedTenants.clear()
+    return usages
   }
 
   /** Sets the combined usage of the node's other processes for these tenants. */
-  othersUse(uses: readonly TenantUse[]): void {
-    for (const { tenantId, endpoints, connections, requests } of uses) {
-      if (connections + requests === 0) this.others.delete(tenantId)
-      else this.others.set(tenantId, { endpoints: new Set(endpoints), connections, requests })
+  setOtherProcessesUsage(usages: readonly ProcessUsage[]): void {
+    for (const { tenantId, endpoints, connections, requests } of usages) {
+      if (connections + requests === 0) this.otherProcesses.delete(tenantId)
+      else
+        this.otherProcesses.set(tenantId, { endpoints: new Set(endpoints), connections, requests })
     }
   }
 
   /** Marks the usage for reporting to the other processes, if the tenant has limits. */
-  private noteChange(usage: Usage): void {
-    if (this.processCount > 1 && isLimited(usage)) this.changed.add(usage.tenantId)
+  private markChanged(usage: Usage): void {
+    if (this.processCount > 1 && isLimited(usage)) this.changedTenants.add(usage.tenantId)
   }
 
   /** Called both before and after a tenant's limits change. */
-  private noteIfInUse(usage: Usage): void {
-    if (usage.connections + usage.requests > 0) this.noteChange(usage)
+  private markChangedIfInUse(usage: Usage): void {
+    if (usage.connections + usage.requests > 0) this.markChanged(usage)
   }
 
-  private unused({ id, limits }: TenantConfig): Usage {
+  private createUsage({ id, limits }: TenantConfig): Usage {
     return {
       tenantId: id,
       limits,
       endpoints: new Map(),
       connections: 0,
-      aside: 0,
+      drainingTunnels: 0,
       requests: 0,
       rate: this.newRate(limits),
     }
   }
 
   /** Splits the bandwidth limit equally between the node's processes. */
-  private newRate({ bytesPerSecond }: TenantConfig['limits']): ByteRate | undefined {
-    return bytesPerSecond > 0 ? new ByteRate(bytesPerSecond / this.processCount) : undefined
+  private newRate({ bytesPerSecond }: TenantConfig['limits']): BandwidthLimiter | undefined {
+    return bytesPerSecond > 0 ? new BandwidthLimiter(bytesPerSecond / this.processCount) : undefined
   }
 
   private refuse({ tenantId }: Usage, limit: TenantLimit): TenantLimit {
-    this.exceeded(tenantId, limit)
+    this.onExceeded(tenantId, limit)
     return limit
   }
 }
 
 /** Builds the gauge readings for the configured limits, omitting those that are 0 (unlimited). */
-function limitsOf(usages: Iterable<Usage>): GaugeReading {
+function toLimitReadings(usages: Iterable<Usage>): GaugeReading {
   return Array.from(usages)
     .flatMap(({ tenantId: tenant, limits }) => [
       { labels: { tenant, limit: 'endpoints' }, value: limits.endpoints },
@@ -273,7 +278,7 @@ function limitsOf(usages: Iterable<Usage>): GaugeReading {
 }
 
 /** Counts the endpoints that have a tunnel to any of the node's processes. */
-function endpointCount({ endpoints }: Usage, others: OtherUse): number {
+function endpointCount({ endpoints }: Usage, others: OtherProcessesUsage): number {
   let count = endpoints.size
   for (const endpointId of others.endpoints) if (!endpoints.has(endpointId)) count += 1
   return count

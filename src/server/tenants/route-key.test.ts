@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import { ROUTE_KEY_BYTES_MAX, endpointIdError } from '../../net/endpoint-id.ts'
-import { routeKeyOf, shownName } from './route-key.ts'
+import { toRouteKey, displayName } from './route-key.ts'
 
 test('RouteKey: equals the endpoint id without a tenant, and differs between tenants', () => {
-  expect(routeKeyOf('', 'orders')).toBe('orders')
-  const keys = [routeKeyOf('', 'orders'), routeKeyOf('acme', 'orders'), routeKeyOf('b', 'orders')]
+  expect(toRouteKey('', 'orders')).toBe('orders')
+  const keys = [toRouteKey('', 'orders'), toRouteKey('acme', 'orders'), toRouteKey('b', 'orders')]
   expect(new Set(keys).size).toBe(3)
-  expect(shownName(routeKeyOf('acme', 'orders'))).toBe('acme/orders')
+  expect(displayName(toRouteKey('acme', 'orders'))).toBe('acme/orders')
 })
 
 test('RouteKey: passing an endpoint id as a route key is a compile error', () => {
@@ -17,7 +17,7 @@ test('RouteKey: passing an endpoint id as a route key is a compile error', () =>
 })
 
 test("endpointIdError: rejects an id that looks like a tenant's route key", () => {
-  expect(endpointIdError(routeKeyOf('acme', 'orders'), '')).toBe(
+  expect(endpointIdError(toRouteKey('acme', 'orders'), '')).toBe(
     'endpoint id has control characters',
   )
   expect(endpointIdError('', '')).toBe('endpoint id is empty')

@@ -7,7 +7,7 @@ import { asRouteKey, type RouteKey } from '../../cluster/route-key.ts'
 const SEPARATOR = '\u001f'
 
 /** Builds the route key for a tenant's endpoint. Without a tenant, it is just the endpoint id. */
-export function routeKeyOf(tenantId: string, endpointId: string): RouteKey {
+export function toRouteKey(tenantId: string, endpointId: string): RouteKey {
   return asRouteKey(tenantPrefix(tenantId) + endpointId)
 }
 
@@ -18,14 +18,17 @@ export function tenantPrefix(tenantId: string): string {
 
 /** Splits a route key into tenant and endpoint. The tenant is empty if there is none. */
 export function splitRouteKey(routeKey: RouteKey): { tenantId: string; endpointId: string } {
-  const at = routeKey.indexOf(SEPARATOR)
-  return { tenantId: routeKey.slice(0, Math.max(0, at)), endpointId: routeKey.slice(at + 1) }
+  const separatorIndex = routeKey.indexOf(SEPARATOR)
+  return {
+    tenantId: routeKey.slice(0, Math.max(0, separatorIndex)),
+    endpointId: routeKey.slice(separatorIndex + 1),
+  }
 }
 
 /**
  * Formats a route key, or a string that contains one, for display: `acme/orders`. This is
  * unambiguous because tenant ids cannot contain a slash.
  */
-export function shownName(text: string): string {
+export function displayName(text: string): string {
   return text.replace(SEPARATOR, '/')
 }

@@ -2,7 +2,12 @@ import { expect, test } from 'vitest'
 import { UNANNOUNCED } from '../../protocol/agent-announcement.ts'
 import { RecordingLogger } from '../../../test/support/recording-logger.ts'
 import { Metrics } from '../../metrics/metrics.ts'
-import { AgentAnnouncements, movesFirst, noticeTo, shownAgent } from './agent-announcements.ts'
+import {
+  AgentAnnouncements,
+  movesFirst,
+  buildNoticeHeader,
+  toAgentLogFields,
+} from './agent-announcements.ts'
 
 const ID = 'a'.repeat(32)
 
@@ -21,9 +26,9 @@ test("AgentAnnouncements: sends the node's features to agents that announced the
   const announcements = new AgentAnnouncements(new RecordingLogger(), new Metrics())
   const agent = { 'x-piko-agent': `id="${ID}"` }
   expect(announcements.read({}, {})).toBe(UNANNOUNCED)
-  expect(announcements.responseFields(UNANNOUNCED)).toEqual({})
+  expect(announcements.responseHeaders(UNANNOUNCED)).toEqual({})
   expect(announcements.read(agent, {}).listenerId).toBe(ID)
-  expect(announcements.responseFields(announcements.read(agent, {}))['x-piko-features']).toContain(
+  expect(announcements.responseHeaders(announcements.read(agent, {}))['x-piko-features']).toContain(
     'avoid-node',
   )
 })
@@ -39,8 +44,8 @@ test('movesFirst: is true for the announced feature or for the header that older
 
 test('toAgentLogFields: is empty for an agent without an announcement', () => {
   const agent = { ...UNANNOUNCED, listenerId: ID, name: 'web', version: '1.0.0', platform: 'linux' }
-  expect(shownAgent(UNANNOUNCED)).toEqual({})
-  expect(shownAgent(agent)).toEqual({
+  expect(toAgentLogFields(UNANNOUNCED)).toEqual({})
+  expect(toAgentLogFields(agent)).toEqual({
     'listener-id': ID,
     agent: 'web',
     version: '1.0.0',
@@ -50,7 +55,7 @@ test('toAgentLogFields: is empty for an agent without an announcement', () => {
 
 test('buildNoticeHeader: sends all warnings in one header to agents that support notices', () => {
   const reader = { ...UNANNOUNCED, features: new Set(['notices' as const]) }
-  expect(noticeTo(reader, ['a', undefined, 'b'])).toEqual({ 'x-piko-notice': 'a; b' })
-  expect(noticeTo(reader, [undefined])).toEqual({})
-  expect(noticeTo(UNANNOUNCED, ['a'])).toEqual({})
+  expect(buildNoticeHeader(reader, ['a', undefined, 'b'])).toEqual({ 'x-piko-notice': 'a; b' })
+  expect(buildNoticeHeader(reader, [undefined])).toEqual({})
+  expect(buildNoticeHeader(UNANNOUNCED, ['a'])).toEqual({})
 })

@@ -5,28 +5,28 @@ import {
   type AgentAnnouncement,
 } from '../../protocol/agent-announcement.ts'
 import {
-  AGENT_FIELD,
-  LABELS_FIELD,
-  CLIENT_FIELD,
-  NODE_FEATURES_FIELD,
-  NOTICE_FIELD,
-} from '../../protocol/header-fields.ts'
+  AGENT_HEADER,
+  LABELS_HEADER,
+  CLIENT_HEADER,
+  NODE_FEATURES_HEADER,
+  NOTICE_HEADER,
+} from '../../protocol/piko-headers.ts'
 import { NODE_FEATURES_VALUE } from '../../protocol/node-announcement.ts'
 import { serializeNotice } from '../../protocol/node-notice.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { Counter } from '../../metrics/counter.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 
-const NOTHING = {}
+const EMPTY = {}
 
 /** Exchanges the agent's and this node's feature announcements in the tunnel handshake. */
 export class AgentAnnouncements {
   private readonly logger: Logger
-  private readonly ignored: Counter
+  private readonly ignoredCounter: Counter
 
   constructor(logger: Logger, metrics: Metrics) {
     this.logger = logger
-    this.ignored = metrics.counter(
+    this.ignoredCounter = metrics.counter(
       'piko_upstreams_announcements_ignored_total',
       'x-piko-agent headers that were malformed or too long.',
     )
@@ -36,13 +36,16 @@ export class AgentAnnouncements {
    * Parses the agent's announcement. A malformed header is ignored, and the listener is then
    * treated like an older agent that sends none.
    */
-  read(headers: IncomingHttpHeaders, about: Readonly<Record<string, string>>): AgentAnnouncement {
-    const field = headers[AGENT_FIELD]
-    if (typeof field !== 'string') return UNANNOUNCED
-    const agent = parseAgent(field, String(headers[LABELS_FIELD] ?? ''))
+  read(
+    headers: IncomingHttpHeaders,
+    logFields: Readonly<Record<string, string>>,
+  ): AgentAnnouncement {
+    const header = headers[AGENT_HEADER]
+    if (typeof header !== 'string') return UNANNOUNCED
+    const agent = parseAgent(header, String(headers[LABELS_HEADER] ?? ''))
     if (!('error' in agent)) return agent
-    this.ignored.inc()
-    this.logger.warn('x-piko-agent ignored', { ...about, reason: agent.error })
+    this.ignoredCounter.inc()
+    this.logger.warn('x-piko-agent ignored', { ...logFields, reason: agent.error })
     return UNANNOUNCED
   }
 
@@ -50,9 +53,9 @@ export class AgentAnnouncements {
    * Returns the handshake response headers. Receiving the node's features tells the agent that its
    * own were understood.
    */
-  responseFields(agent: AgentAnnouncement): Readonly<Record<string, string>> {
-    if (agent === UNANNOUNCED) return NOTHING
-    return { [NODE_FEATURES_FIELD]: NODE_FEATURES_VALUE }
+  responseHeaders(agent: AgentAnnouncement): Readonly<Record<string, string>> {
+    if (agent === UNANNOUNCED) return EMPTY
+    return { [NODE_FEATURES_HEADER]: NODE_FEATURES_VALUE }
   }
 }
 
@@ -60,13 +63,13 @@ export class AgentAnnouncements {
  * Returns the response header that carries warnings to the agent's operator, if the agent supports
  * it.
  */
-export function noticeTo(
+export function buildNoticeHeader(
   agent: AgentAnnouncement,
   warnings: readonly (string | undefined)[],
 ): Readonly<Record<string, string>> {
   const text = warnings.filter((warning) => warning !== undefined).join('; ')
-  if (text === '' || !agent.features.has('notices')) return NOTHING
-  return { [NOTICE_FIELD]: serializeNotice(text) }
+  if (text === '' || !agent.features.has('notices')) return EMPTY
+  return { [NOTICE_HEADER]: serializeNotice(text) }
 }
 
 /**
@@ -74,13 +77,13 @@ export function noticeTo(
  * before break).
  */
 export function movesFirst(headers: IncomingHttpHeaders, agent: AgentAnnouncement): boolean {
-  return headers[CLIENT_FIELD] !== undefined || agent.features.has('moves-first')
+  return headers[CLIENT_HEADER] !== undefined || agent.features.has('moves-first')
 }
 
 /** Returns the log fields that describe an agent. */
-export function shownAgent(agent: AgentAnnouncement): Readonly<Record<string, string>> {
+export function toAgentLogFields(agent: AgentAnnouncement): Readonly<Record<string, string>> {
   const { listenerId, name, version, platform } = agent
-  if (agent === UNANNOUNCED) return NOTHING
+  if (agent === UNANNOUNCED) return EMPTY
   const labels = Array.from(agent.labels, ([key, value]) => `${key}=${value}`).join(',')
   return {
     'listener-id': listenerId,

@@ -1,6 +1,6 @@
 import { type AuthConfig, isAuthEnabled } from '../../auth/settings.ts'
 import type { Diagnostic } from '../../config/schema/section.ts'
-import { hostNameOf } from '../../std/host-name.ts'
+import { normalizeHost } from '../../std/host-name.ts'
 
 /** The settings that determine whether agents may register on the proxy port. */
 interface AgentHostSettings {
@@ -19,33 +19,39 @@ interface AgentHostSettings {
  * active settings are validated again because they can be invalid even if the file is valid: keys
  * are not reloaded in a running process.
  */
-export function agentHostOf(settings: AgentHostSettings): string | undefined {
+export function getAgentHost(settings: AgentHostSettings): string | undefined {
   const { shareProxyPort, publicUrl } = settings.upstream
-  const isShared = shareProxyPort && [...agentHostMistakes(settings)].length === 0
-  return isShared ? hostOf(publicUrl) : undefined
+  const isShared = shareProxyPort && [...validateAgentHost(settings)].length === 0
+  return isShared ? parseHost(publicUrl) : undefined
 }
 
 /** Validates `upstream.share_proxy_port`. */
-export function* agentHostMistakes({ proxy, upstream }: AgentHostSettings): Iterable<Diagnostic> {
+export function* validateAgentHost({ proxy, upstream }: AgentHostSettings): Iterable<Diagnostic> {
   if (!upstream.shareProxyPort) return
-  const host = hostOf(upstream.publicUrl)
+  const host = parseHost(upstream.publicUrl)
   if (host === '' || host.includes('*')) {
-    yield mistake('needs upstream.public_url with a single host, such as https://piko.example.com')
+    yield toDiagnostic(
+      'needs upstream.public_url with a single host, such as https://piko.example.com',
+    )
   } else if (proxy.hosts.some((rule) => rule.host === host)) {
-    yield mistake(`reserves ${host} for agents: remove it from proxy.hosts`)
+    yield toDiagnostic(`reserves ${host} for agents: remove it from proxy.hosts`)
   }
   if (!isAuthEnabled(upstream.auth) && upstream.tenants.length === 0) {
-    yield mistake('needs keys in upstream.auth: otherwise any client could register as an upstream')
+    yield toDiagnostic(
+      'needs keys in upstream.auth: otherwise any client could register as an upstream',
+    )
   }
   if (upstream.tls.clientCas !== '') {
-    yield mistake('would let agents bypass the client certificates that upstream.tls.client_cas requires')
+    yield toDiagnostic(
+      'would let agents bypass the client certificates that upstream.tls.client_cas requires',
+    )
   }
 }
 
-function mistake(text: string): Diagnostic {
+function toDiagnostic(text: string): Diagnostic {
   return { at: 'upstream', text: `upstream.share_proxy_port ${text}` }
 }
 
-function hostOf(url: string): string {
-  return url === '' ? '' : hostNameOf(new URL(url).hostname)
+function parseHost(url: string): string {
+  return url === '' ? '' : normalizeHost(new URL(url).hostname)
 }

@@ -3,23 +3,23 @@ import { HostClaims } from '../../cluster/host-claims.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import { RecordingLogger } from '../../../test/support/recording-logger.ts'
 import { HostDirectory } from '../hosts/host-directory.ts'
-import { routeKeyOf } from '../tenants/route-key.ts'
+import { toRouteKey } from '../tenants/route-key.ts'
 import { ClaimedHosts } from './claimed-hosts.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
 
-const SHOP = routeKeyOf('acme', 'shop')
-const WIKI = routeKeyOf('acme', 'wiki')
+const SHOP = toRouteKey('acme', 'shop')
+const WIKI = toRouteKey('acme', 'wiki')
 const HOST = 'app.example'
 
 /** The host claims of node `n1`, which has a configured rule for one host. */
 function claimedHosts() {
   const claims = new HostClaims()
   const logger = new RecordingLogger()
-  const leadsTo = (host: string): RouteKey | undefined => claims.find(host, () => true)
+  const hasSessionTo = (host: string): RouteKey | undefined => claims.find(host, () => true)
   const rules = [{ host: 'ruled.example', endpoint: 'wiki', tenant: 'acme', path: '' }]
-  const directory = new HostDirectory(rules, leadsTo)
+  const directory = new HostDirectory(rules, hasSessionTo)
   const hosts = new ClaimedHosts({
     advertise: (host, routeKey) =>
       routeKey === undefined ? claims.delete('n1', host) : claims.set('n1', host, routeKey),
@@ -27,47 +27,49 @@ function claimedHosts() {
     lingerMs: 2_000,
     logger,
   })
-  return { claims, hosts, logger, leadsTo }
+  return { claims, hosts, logger, hasSessionTo }
 }
 
 test('ClaimedHosts: a claim lasts until shortly after its last tunnel closes', () => {
-  const { hosts, leadsTo } = claimedHosts()
+  const { hosts, hasSessionTo } = claimedHosts()
   const [first, second] = [hosts.open([HOST], SHOP), hosts.open([HOST], SHOP)]
   first()
   vi.advanceTimersByTime(2_000)
-  expect(leadsTo(HOST)).toBe(SHOP)
+  expect(hasSessionTo(HOST)).toBe(SHOP)
   second()
   vi.advanceTimersByTime(1_999)
-  expect(leadsTo(HOST)).toBe(SHOP)
+  expect(hasSessionTo(HOST)).toBe(SHOP)
   vi.advanceTimersByTime(1)
-  expect(leadsTo(HOST)).toBeUndefined()
+  expect(hasSessionTo(HOST)).toBeUndefined()
 })
 
 test('ClaimedHosts: the lower of two endpoints wins, and the other gets a warning', () => {
-  const { hosts, logger, leadsTo } = claimedHosts()
+  const { hosts, logger, hasSessionTo } = claimedHosts()
   hosts.open([HOST], WIKI)
-  expect([logger.messages, hosts.adviceOn([HOST], WIKI)]).toEqual([[], undefined])
+  expect([logger.messages, hosts.getConflictWarning([HOST], WIKI)]).toEqual([[], undefined])
   const end = hosts.open([HOST], SHOP)
   const advice = `claimed hosts that lead to other endpoints: ${HOST} (acme/shop)`
-  expect([leadsTo(HOST), hosts.adviceOn([HOST], WIKI)]).toEqual([SHOP, advice])
+  expect([hasSessionTo(HOST), hosts.getConflictWarning([HOST], WIKI)]).toEqual([SHOP, advice])
   hosts.check(HOST)
   expect(logger.messages).toEqual([advice])
   end()
   vi.advanceTimersByTime(2_000)
-  expect(leadsTo(HOST)).toBe(WIKI)
+  expect(hasSessionTo(HOST)).toBe(WIKI)
 })
 
 test("ClaimedHosts: an operator's rule takes precedence over any claim", () => {
   const { hosts } = claimedHosts()
-  expect(hosts.adviceOn(['ruled.example'], WIKI)).toBeUndefined()
-  expect(hosts.adviceOn(['ruled.example', HOST], SHOP)).toContain(': ruled.example (acme/wiki)')
+  expect(hosts.getConflictWarning(['ruled.example'], WIKI)).toBeUndefined()
+  expect(hosts.getConflictWarning(['ruled.example', HOST], SHOP)).toContain(
+    ': ruled.example (acme/wiki)',
+  )
 })
 
 test('ClaimedHosts: advertises up to 10,000 hosts and logs an error for the next', () => {
-  const { hosts, logger, leadsTo } = claimedHosts()
+  const { hosts, logger, hasSessionTo } = claimedHosts()
   for (let i = 0; i < 10_000; i++) hosts.open([`a${i}.example`], SHOP)
   expect(logger.messages).toEqual([])
   hosts.open([HOST], SHOP)()
-  expect([leadsTo(HOST), leadsTo('a9999.example')]).toEqual([undefined, SHOP])
+  expect([hasSessionTo(HOST), hasSessionTo('a9999.example')]).toEqual([undefined, SHOP])
   expect(logger.messages).toEqual(['too many claimed hosts'])
 })

@@ -2,14 +2,14 @@ import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Logger } from '../../log/logger.ts'
 import { RepeatFilter } from '../../std/repeat-filter.ts'
 import type { HostTarget } from '../hosts/host-directory.ts'
-import { routeKeyOf, shownName, splitRouteKey } from '../tenants/route-key.ts'
+import { toRouteKey, displayName, splitRouteKey } from '../tenants/route-key.ts'
 
 /** The total number of hosts that a node's listeners may claim. */
 const HOSTS_MAX = 10_000
 
 /** The minimum interval between warnings that a claim has no effect. */
-const REPEAT_MS = 3_600_000
-const REMEMBERED_MAX = 1_000
+const WARNING_INTERVAL_MS = 3_600_000
+const TRACKED_WARNINGS_MAX = 1_000
 
 export interface ClaimedHostsOptions {
   /**
@@ -36,7 +36,7 @@ export interface ClaimedHostsOptions {
 export class ClaimedHosts {
   private readonly options: ClaimedHostsOptions
   private readonly tunnels = new Map<string, Map<RouteKey, number>>()
-  private readonly repeats = new RepeatFilter(REPEAT_MS, REMEMBERED_MAX)
+  private readonly repeats = new RepeatFilter(WARNING_INTERVAL_MS, TRACKED_WARNINGS_MAX)
 
   constructor(options: ClaimedHostsOptions) {
     this.options = options
@@ -55,9 +55,9 @@ export class ClaimedHosts {
   /** Warns if a local listener claims the host but it maps to another endpoint. */
   check(host: string): void {
     for (const routeKey of this.tunnels.get(host)?.keys() ?? []) {
-      const advice = this.adviceOn([host], routeKey)
-      if (advice === undefined || !this.repeats.isNew(advice, performance.now())) continue
-      this.options.logger.warn(advice, { 'endpoint-id': shownName(routeKey) })
+      const warning = this.getConflictWarning([host], routeKey)
+      if (warning === undefined || !this.repeats.isNew(warning, performance.now())) continue
+      this.options.logger.warn(warning, { 'endpoint-id': displayName(routeKey) })
     }
   }
 
@@ -65,15 +65,16 @@ export class ClaimedHosts {
    * Returns a warning listing the claimed hosts that map to other endpoints, or undefined if there
    * are none.
    */
-  adviceOn(hosts: readonly string[], routeKey: RouteKey): string | undefined {
-    const own = splitRouteKey(routeKey)
-    const lost = hosts.flatMap((host) => {
-      const { endpointId, tenantId } = this.options.find(host) ?? own
-      const isOwn = endpointId === own.endpointId && ['', own.tenantId].includes(tenantId)
-      return isOwn ? [] : `${host} (${shownName(routeKeyOf(tenantId, endpointId))})`
+  getConflictWarning(hosts: readonly string[], routeKey: RouteKey): string | undefined {
+    const claimant = splitRouteKey(routeKey)
+    const conflicts = hosts.flatMap((host) => {
+      const { endpointId, tenantId } = this.options.find(host) ?? claimant
+      const isSameEndpoint =
+        endpointId === claimant.endpointId && ['', claimant.tenantId].includes(tenantId)
+      return isSameEndpoint ? [] : `${host} (${displayName(toRouteKey(tenantId, endpointId))})`
     })
-    if (lost.length === 0) return undefined
-    return `claimed hosts that lead to other endpoints: ${lost.join(', ')}`
+    if (conflicts.length === 0) return undefined
+    return `claimed hosts that lead to other endpoints: ${conflicts.join(', ')}`
   }
 
   private claim(host: string, routeKey: RouteKey): boolean {

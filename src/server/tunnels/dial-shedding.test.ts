@@ -4,7 +4,7 @@ import { DialShedding, FIRST_DIALS_PER_SECOND } from './dial-shedding.ts'
 /** A node after its first second, during which it was busy for `busyMs`. */
 function after(firstDials: number, busyMs: number): DialShedding {
   const shedding = new DialShedding(() => busyMs)
-  for (let i = 0; i < firstDials; i++) shedding.firstDialled(500)
+  for (let i = 0; i < firstDials; i++) shedding.recordFirstDial(500)
   return shedding
 }
 
@@ -12,15 +12,22 @@ test.each([
   [FIRST_DIALS_PER_SECOND, 900, true],
   [FIRST_DIALS_PER_SECOND - 1, 1_000, false],
   [10_000, 899, false],
-])('DialShedding: sheds at %i first dials per second with %i ms of work: %s', (dials, busyMs, isOn) => {
-  expect(after(dials, busyMs).isOn(1_000)).toBe(isOn)
-})
+])(
+  'DialShedding: sheds at %i first dials per second with %i ms of work: %s',
+  (dials, busyMs, isOn) => {
+    expect(after(dials, busyMs).isShedding(1_000)).toBe(isOn)
+  },
+)
 
 test('DialShedding: stops shedding one second after the first dials stop', () => {
   const shedding = after(1_000, 1_000)
-  expect([1_000, 1_999, 2_000].map((nowMs) => shedding.isOn(nowMs))).toEqual([true, true, false])
+  expect([1_000, 1_999, 2_000].map((nowMs) => shedding.isShedding(nowMs))).toEqual([
+    true,
+    true,
+    false,
+  ])
 })
 
 test('DialShedding: ignores a reconnect storm that ended long ago', () => {
-  expect(after(1_000, 60_000).isOn(60_000)).toBe(false)
+  expect(after(1_000, 60_000).isShedding(60_000)).toBe(false)
 })

@@ -8,13 +8,13 @@ const PERIOD_MS = 1_000
  * The node sheds load while event-loop utilization and the rate of first dials are both at or above
  * these thresholds.
  */
-const BUSY_SHARE = 0.9
+const UTILIZATION_THRESHOLD = 0.9
 export const FIRST_DIALS_PER_SECOND = 50
 
-export const SHED: UpstreamError = {
+export const SHED_ERROR: UpstreamError = {
   status: 503,
   error: 'the node is busy with first tunnels',
-  fields: { 'Retry-After': '2' },
+  headers: { 'Retry-After': '2' },
 }
 
 /**
@@ -25,7 +25,7 @@ export const SHED: UpstreamError = {
 export class DialShedding {
   private readonly getBusyMs: () => number
   private period = { sinceMs: 0, busyMs: 0, firstDials: 0 }
-  private wasCrowded = false
+  private wasOverloaded = false
 
   /** `getBusyMs` returns the event loop's total active time so far. */
   constructor(getBusyMs = (): number => performance.eventLoopUtilization().active) {
@@ -33,24 +33,24 @@ export class DialShedding {
   }
 
   /** Records a dial with a valid token from a listener that has no tunnel yet. */
-  firstDialled(nowMs: number): void {
-    this.review(nowMs)
+  recordFirstDial(nowMs: number): void {
+    this.reevaluate(nowMs)
     this.period.firstDials += 1
   }
 
   /** Whether additional tunnels are currently refused. */
-  isOn(nowMs: number): boolean {
-    this.review(nowMs)
-    return this.wasCrowded
+  isShedding(nowMs: number): boolean {
+    this.reevaluate(nowMs)
+    return this.wasOverloaded
   }
 
-  private review(nowMs: number): void {
+  private reevaluate(nowMs: number): void {
     const { sinceMs, firstDials } = this.period
     const elapsedMs = nowMs - sinceMs
     if (elapsedMs < PERIOD_MS) return
     const busyMs = this.getBusyMs()
-    this.wasCrowded =
-      busyMs - this.period.busyMs >= elapsedMs * BUSY_SHARE &&
+    this.wasOverloaded =
+      busyMs - this.period.busyMs >= elapsedMs * UTILIZATION_THRESHOLD &&
       firstDials * 1_000 >= elapsedMs * FIRST_DIALS_PER_SECOND
     this.period = { sinceMs: nowMs, busyMs, firstDials: 0 }
   }

@@ -1,11 +1,11 @@
 import type { AgentAnnouncement } from '../../protocol/agent-announcement.ts'
-import { OTHER_MACHINES_FIELD } from '../../protocol/header-fields.ts'
+import { OTHER_MACHINES_HEADER } from '../../protocol/piko-headers.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Logger } from '../../log/logger.ts'
 import { BoundedSet } from '../../std/bounded-map.ts'
 
 /** The number of already logged endpoints to remember. */
-const REMEMBERED_MAX = 1_000
+const LOGGED_ENDPOINTS_MAX = 1_000
 
 /**
  * Detects endpoints that have listeners on several machines. That is expected for replicas, but if
@@ -15,7 +15,7 @@ export class EndpointMachines {
   private readonly logger: Logger
   /** For each endpoint, the number of local tunnels by machine name. */
   private readonly machines = new Map<RouteKey, Map<string, number>>()
-  private readonly logged = new BoundedSet<RouteKey>(REMEMBERED_MAX)
+  private readonly logged = new BoundedSet<RouteKey>(LOGGED_ENDPOINTS_MAX)
 
   constructor(logger: Logger) {
     this.logger = logger
@@ -25,12 +25,12 @@ export class EndpointMachines {
    * Returns the response header that tells a listener how many other machines serve its endpoint,
    * if any do.
    */
-  fieldFor(
+  buildHeader(
     routeKey: RouteKey,
     agent: Pick<AgentAnnouncement, 'name'>,
   ): Readonly<Record<string, string>> {
-    const { length } = this.others(routeKey, agent)
-    return length === 0 ? {} : { [OTHER_MACHINES_FIELD]: String(length) }
+    const { length } = this.findOtherMachines(routeKey, agent)
+    return length === 0 ? {} : { [OTHER_MACHINES_HEADER]: String(length) }
   }
 
   /**
@@ -40,7 +40,7 @@ export class EndpointMachines {
   opened(
     routeKey: RouteKey,
     agent: Pick<AgentAnnouncement, 'name'>,
-    about: Readonly<Record<string, string>>,
+    logFields: Readonly<Record<string, string>>,
   ): () => void {
     const { name } = agent
     // Go Piko agents do not report a machine name.
@@ -48,10 +48,10 @@ export class EndpointMachines {
     const machines = this.machines.get(routeKey) ?? new Map<string, number>()
     this.machines.set(routeKey, machines)
     machines.set(name, (machines.get(name) ?? 0) + 1)
-    this.log(routeKey, [name, ...this.others(routeKey, agent)], about)
+    this.log(routeKey, [name, ...this.findOtherMachines(routeKey, agent)], logFields)
     return () => {
-      const left = (machines.get(name) ?? 0) - 1
-      if (left > 0) machines.set(name, left)
+      const remaining = (machines.get(name) ?? 0) - 1
+      if (remaining > 0) machines.set(name, remaining)
       else machines.delete(name)
       if (machines.size === 0 && this.machines.get(routeKey) === machines) {
         this.machines.delete(routeKey)
@@ -59,7 +59,10 @@ export class EndpointMachines {
     }
   }
 
-  private others(routeKey: RouteKey, { name }: Pick<AgentAnnouncement, 'name'>): string[] {
+  private findOtherMachines(
+    routeKey: RouteKey,
+    { name }: Pick<AgentAnnouncement, 'name'>,
+  ): string[] {
     if (name === '') return []
     return [...(this.machines.get(routeKey)?.keys() ?? [])].filter((other) => other !== name)
   }
@@ -67,11 +70,11 @@ export class EndpointMachines {
   private log(
     routeKey: RouteKey,
     machines: readonly string[],
-    about: Readonly<Record<string, string>>,
+    logFields: Readonly<Record<string, string>>,
   ): void {
     if (machines.length === 1 || !this.logged.add(routeKey)) return
     this.logger.info('several machines serve the endpoint and share its requests', {
-      ...about,
+      ...logFields,
       machines: machines.join(', '),
     })
   }

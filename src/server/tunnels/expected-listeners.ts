@@ -1,14 +1,14 @@
 import type { RouteKey } from '../../cluster/route-key.ts'
 
 /** Identifies a tunnel's listener. */
-export interface ListenerName {
+export interface ListenerRef {
   readonly routeKey: RouteKey
   /** Empty for agents that announce no id. Those are identified by their endpoint alone. */
   readonly listenerId: string
 }
 
 /** Longer than a listener takes to reconnect after it is asked to. */
-const EXPECTED_MS = 30_000
+const EXPECTED_TTL_MS = 30_000
 
 /**
  * The listeners that another worker of this node has asked to reconnect. They list this node in
@@ -16,25 +16,25 @@ const EXPECTED_MS = 30_000
  */
 export class ExpectedListeners {
   /** When each entry expires, oldest first. */
-  private readonly untilMs = new Map<string, number>()
+  private readonly expiresAtMs = new Map<string, number>()
 
-  add(listeners: readonly ListenerName[], nowMs: number): void {
-    for (const [name, untilMs] of this.untilMs) {
-      if (untilMs > nowMs) break
-      this.untilMs.delete(name)
+  add(listeners: readonly ListenerRef[], nowMs: number): void {
+    for (const [key, expiresAtMs] of this.expiresAtMs) {
+      if (expiresAtMs > nowMs) break
+      this.expiresAtMs.delete(key)
     }
     for (const listener of listeners) {
-      const name = textOf(listener)
-      this.untilMs.delete(name)
-      this.untilMs.set(name, nowMs + EXPECTED_MS)
+      const key = toKey(listener)
+      this.expiresAtMs.delete(key)
+      this.expiresAtMs.set(key, nowMs + EXPECTED_TTL_MS)
     }
   }
 
-  has(listener: ListenerName, nowMs: number): boolean {
-    return (this.untilMs.get(textOf(listener)) ?? 0) > nowMs
+  has(listener: ListenerRef, nowMs: number): boolean {
+    return (this.expiresAtMs.get(toKey(listener)) ?? 0) > nowMs
   }
 }
 
-function textOf({ routeKey, listenerId }: ListenerName): string {
+function toKey({ routeKey, listenerId }: ListenerRef): string {
   return `${listenerId} ${routeKey}`
 }

@@ -7,11 +7,11 @@ import { Metrics } from '../../metrics/metrics.ts'
 import type { LocalRequest } from '../../net/edge/local-request.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
 import { clientNetwork } from '../../std/client-network.ts'
-import { blockFilter } from '../features/blocks/blocks.ts'
+import { createBlockFilter } from '../features/blocks/blocks.ts'
 import { TenantQuotas } from '../tenants/quotas.ts'
 import { TenantDirectory } from '../tenants/tenant-directory.ts'
 import { AgentAnnouncements } from './agent-announcements.ts'
-import { Handshake, type Authorized, type Registration } from './handshake.ts'
+import { Handshake, type AuthorizedListener, type Registration } from './handshake.ts'
 import { Placement } from './placement.ts'
 import { TunnelLimits } from './tunnel-limits.ts'
 import type { TunnelSet } from './tunnel-set.ts'
@@ -64,14 +64,14 @@ class World {
       this.exceeded.push(`${tenantId} ${limit}`)
     }
     const tenant = { id: 'acme', limits: TENANT_LIMITS }
-    const block = blockFilter(Number.POSITIVE_INFINITY)
+    const block = createBlockFilter(Number.POSITIVE_INFINITY)
     this.handshake = new Handshake({
       gate: this.gate({ grant: undefined, tenantId: '', field: undefined, ...identity }),
       origins: { refusal: () => options.foreignOrigin } as unknown as OriginCheck,
       quotas: new TenantQuotas([tenant as never], exceeded),
       tenants: new TenantDirectory([], options.tenantNamespaces),
       tenantHosts: new Map([['acme', ['app.customer.com']]]),
-      policies: { listenerRefusal: (key) => (key === 'blocked' ? block.listener?.() : undefined) },
+      policies: { checkListener: (key) => (key === 'blocked' ? block.listener?.() : undefined) },
       placement: new Placement(
         'n1',
         () => options.liveNodes ?? 1,
@@ -98,15 +98,15 @@ class World {
     return gate as unknown as PortGate
   }
 
-  async authorize(url: string, fields = {}): Promise<Authorized | UpstreamError> {
-    return this.handshake.authorize(request(url, fields), '192.0.2.1')
+  async authorize(url: string, headers = {}): Promise<AuthorizedListener | UpstreamError> {
+    return this.handshake.authorize(request(url, headers), '192.0.2.1')
   }
 
   /** Runs `authorize` and `register` for an authorized listener. */
-  async register(url: string, fields = {}): Promise<Registration | UpstreamError> {
-    const authorized = await this.authorize(url, fields)
+  async register(url: string, headers = {}): Promise<Registration | UpstreamError> {
+    const authorized = await this.authorize(url, headers)
     if ('error' in authorized) return expect.fail(authorized.error)
-    return this.handshake.register(request(url, fields), authorized, '192.0.2.1')
+    return this.handshake.register(request(url, headers), authorized, '192.0.2.1')
   }
 }
 
@@ -255,7 +255,7 @@ test('Handshake: a draining node sends listeners elsewhere before it checks any 
   expect(await world.register('/piko/v1/upstream/shop')).toEqual({
     status: 503,
     error: 'node is leaving',
-    fields: { 'x-piko-other-nodes': '2' },
+    headers: { 'x-piko-other-nodes': '2' },
   })
   // Placement is checked before the limits.
   expect(world.exceeded).toEqual([])
@@ -266,7 +266,7 @@ test("Handshake: sends a listener's second tunnel to another node", async () => 
   expect(await world.register('/piko/v1/upstream/shop')).toEqual({
     status: 503,
     error: 'the listener has a tunnel to this node',
-    fields: { 'x-piko-other-nodes': '2' },
+    headers: { 'x-piko-other-nodes': '2' },
   })
 })
 

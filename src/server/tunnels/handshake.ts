@@ -1,11 +1,11 @@
 import type { AgentAnnouncement } from '../../protocol/agent-announcement.ts'
 import { parseHosts } from '../../protocol/claimed-hosts.ts'
-import { HOSTS_FIELD } from '../../protocol/header-fields.ts'
+import { HOSTS_HEADER } from '../../protocol/piko-headers.ts'
 import { findCredentials, type Credentials } from '../../auth/credentials.ts'
-import { DENIALS, notPermitted } from '../../auth/denial.ts'
+import { DENIALS, denyEndpoint } from '../../auth/denial.ts'
 import { allows } from '../../auth/grant.ts'
-import { ANY_HOST, covers } from '../../auth/host-grant.ts'
-import { whenKnown, type Identity, type PortGate } from '../../auth/port-gate.ts'
+import { ANY_HOST, coversHost } from '../../auth/host-grant.ts'
+import { whenResolved, type Identity, type PortGate } from '../../auth/port-gate.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { LocalRequest } from '../../net/edge/local-request.ts'
 import type { OriginCheck } from '../../net/http/origin-check.ts'
@@ -16,10 +16,10 @@ import type { EndpointPolicies } from '../access/endpoint-policy.ts'
 import type { Release, TenantQuotas } from '../tenants/quotas.ts'
 import type { TenantDirectory } from '../tenants/tenant-directory.ts'
 import { endpointIdError } from '../../net/endpoint-id.ts'
-import { routeKeyOf } from '../tenants/route-key.ts'
+import { toRouteKey } from '../tenants/route-key.ts'
 import { movesFirst, type AgentAnnouncements } from './agent-announcements.ts'
 import type { Placement } from './placement.ts'
-import { tokenTerm } from './token-expiry.ts'
+import { computeTokenSchedule } from './token-expiry.ts'
 import type { TunnelLimits } from './tunnel-limits.ts'
 import type { TunnelSet } from './tunnel-set.ts'
 import type { AdmittedToken } from './tunnel-token.ts'
@@ -29,7 +29,7 @@ import type { UpstreamError } from './upstream-errors.ts'
 const LISTENER_ROUTE = /^\/(?:piko\/v1\/upstream|pico\/v1\/listener)\/([^/?]+)(?:\?.*)?$/
 
 /** A listener that is authorized to register for an endpoint. */
-export interface Authorized {
+export interface AuthorizedListener {
   readonly endpointId: string
   /** The hosts that the listener claims for the endpoint (x-piko-hosts). */
   readonly hosts: readonly string[]
@@ -65,12 +65,12 @@ export interface HandshakeOptions {
   /** Decides which web origins may register. */
   readonly origins: OriginCheck
   readonly quotas: TenantQuotas
-  readonly tenants: Pick<TenantDirectory, 'namespaceOf'>
+  readonly tenants: Pick<TenantDirectory, 'getNamespace'>
   /** The hosts that each tenant's listeners may claim. */
   readonly tenantHosts: { get(tenantId: string): readonly string[] | undefined }
   /** The host at which listeners dial the proxy port. No listener may claim it. */
   readonly agentHost?: () => string | undefined
-  readonly policies: Pick<EndpointPolicies, 'listenerRefusal'>
+  readonly policies: Pick<EndpointPolicies, 'checkListener'>
   readonly placement: Placement
   readonly tunnels: TunnelSet
   readonly limits: TunnelLimits
@@ -107,13 +107,13 @@ export class Handshake {
   authorize(
     request: LocalRequest,
     clientIp: string,
-  ): Authorized | UpstreamError | Promise<Authorized | UpstreamError> {
-    const endpointId = endpointOf(request.url)
+  ): AuthorizedListener | UpstreamError | Promise<AuthorizedListener | UpstreamError> {
+    const endpointId = parseEndpointId(request.url)
     if (typeof endpointId !== 'string') return endpointId
-    const foreignOrigin = this.options.origins.refusal(request)
-    if (foreignOrigin !== undefined) return { status: 403, error: foreignOrigin }
+    const originError = this.options.origins.validate(request)
+    if (originError !== undefined) return { status: 403, error: originError }
     const credentials = findCredentials(request.rawHeaders, clientIp)
-    return this.admit(credentials, endpointId, parseHosts(request.headers[HOSTS_FIELD]))
+    return this.admit(credentials, endpointId, parseHosts(request.headers[HOSTS_HEADER]))
   }
 
   /** Authorizes a renewed token on an open tunnel, using the same rules as the handshake. */
@@ -123,12 +123,14 @@ export class Handshake {
   ): AdmittedToken | UpstreamError | Promise<AdmittedToken | UpstreamError> {
     // Use a separate verification queue, so that bad tokens in dials from the same address cannot
     // cause a tunnel to close.
-    const line = `tunnels of ${clientNetwork(clientIp)}`
-    const credentials = { ...findCredentials(['authorization', authorization], line), tenantId }
-    return whenKnown(this.admit(credentials, endpointId, hosts), (authorized) => {
+    const queueKey = `tunnels of ${clientNetwork(clientIp)}`
+    const credentials = { ...findCredentials(['authorization', authorization], queueKey), tenantId }
+    return whenResolved(this.admit(credentials, endpointId, hosts), (authorized) => {
       if ('error' in authorized) return authorized
       if (authorized.identity.tenantId !== tenantId) return DENIALS['unknown-tenant']
-      return this.options.policies.listenerRefusal(routeKey) ?? this.tokenOf(authorized.identity)
+      return (
+        this.options.policies.checkListener(routeKey) ?? this.toAdmittedToken(authorized.identity)
+      )
     })
   }
 
@@ -137,18 +139,18 @@ export class Handshake {
     credentials: Credentials,
     endpointId: string,
     hosts: readonly string[] | undefined,
-  ): Authorized | UpstreamError | Promise<Authorized | UpstreamError> {
+  ): AuthorizedListener | UpstreamError | Promise<AuthorizedListener | UpstreamError> {
     const { gate } = this.options
-    return whenKnown(gate.admit(credentials), (identity) => {
+    return whenResolved(gate.admit(credentials), (identity) => {
       if ('refused' in identity) return DENIALS[identity.refused]
       const { grant, tenantId } = identity
       if (grant !== undefined && !allows(grant, 'listen', endpointId)) {
-        return DENIALS[gate.refuse(notPermitted(grant, 'listen', endpointId)).refused]
+        return DENIALS[gate.refuse(denyEndpoint(grant, 'listen', endpointId)).refused]
       }
-      const error = endpointIdError(endpointId, this.options.tenants.namespaceOf(tenantId))
+      const error = endpointIdError(endpointId, this.options.tenants.getNamespace(tenantId))
       if (error !== undefined) return { status: 400, error }
-      if (hosts === undefined) return { status: 400, error: `invalid ${HOSTS_FIELD}` }
-      return this.refusalOfHosts(hosts, identity) ?? { endpointId, hosts, identity }
+      if (hosts === undefined) return { status: 400, error: `invalid ${HOSTS_HEADER}` }
+      return this.checkHostClaims(hosts, identity) ?? { endpointId, hosts, identity }
     })
   }
 
@@ -158,29 +160,29 @@ export class Handshake {
    */
   register(
     request: LocalRequest,
-    { endpointId, hosts, identity }: Authorized,
+    { endpointId, hosts, identity }: AuthorizedListener,
     clientIp: string,
   ): Registration | UpstreamError {
     const { placement, limits, announcements, quotas, policies } = this.options
     const { tenantId } = identity
-    const about = { 'endpoint-id': endpointId, 'client-ip': clientIp }
-    const agent = announcements.read(request.headers, about)
-    const routeKey = routeKeyOf(this.options.tenants.namespaceOf(tenantId), endpointId)
-    placement.dialled(request.headers)
-    const filtered = policies.listenerRefusal(routeKey)
-    if (filtered !== undefined) return filtered
-    const elsewhere = this.whyElsewhere(request, routeKey, agent)
-    if (elsewhere !== undefined) {
-      const fields = placement.elsewhereFields(this.isLeaving)
-      return { status: 503, error: elsewhere, fields }
+    const logFields = { 'endpoint-id': endpointId, 'client-ip': clientIp }
+    const agent = announcements.read(request.headers, logFields)
+    const routeKey = toRouteKey(this.options.tenants.getNamespace(tenantId), endpointId)
+    placement.recordDial(request.headers)
+    const filterReply = policies.checkListener(routeKey)
+    if (filterReply !== undefined) return filterReply
+    const redirectReason = this.findRedirectReason(request, routeKey, agent)
+    if (redirectReason !== undefined) {
+      const headers = placement.redirectHeaders(this.isLeaving)
+      return { status: 503, error: redirectReason, headers }
     }
-    const excess = limits.refusal(clientIp)
-    if (excess !== undefined) return excess
+    const limitError = limits.refusal(clientIp)
+    if (limitError !== undefined) return limitError
     const release = quotas.openTunnel(tenantId, endpointId)
     if (typeof release === 'string') {
       return { status: 429, error: `too many ${release} of the tenant` }
     }
-    const token = this.tokenOf(identity)
+    const token = this.toAdmittedToken(identity)
     return {
       endpointId,
       hosts,
@@ -208,15 +210,18 @@ export class Handshake {
     return typeof release === 'string' ? undefined : release
   }
 
-  private tokenOf(identity: Identity): AdmittedToken {
-    return { grant: identity.grant, ...tokenTerm(this.options.gate.expiryOf(identity)) }
+  private toAdmittedToken(identity: Identity): AdmittedToken {
+    return {
+      grant: identity.grant,
+      ...computeTokenSchedule(this.options.gate.getExpiryMs(identity)),
+    }
   }
 
   /**
    * Checks the listener's host claims. Only a token can permit a host. Tenants sign their own
    * tokens, so the node's settings restrict them further.
    */
-  private refusalOfHosts(
+  private checkHostClaims(
     hosts: readonly string[],
     { grant, tenantId }: Identity,
   ): UpstreamError | undefined {
@@ -224,29 +229,33 @@ export class Handshake {
     if (grant === undefined) {
       return { status: 403, error: 'hosts can be claimed with a token only: set upstream.auth' }
     }
-    const ofTenant = tenantId === '' ? ANY_HOST : (this.options.tenantHosts.get(tenantId) ?? [])
+    const tenantHostPatterns =
+      tenantId === '' ? ANY_HOST : (this.options.tenantHosts.get(tenantId) ?? [])
     const agentHost = this.options.agentHost?.()
     const denied = hosts.find(
-      (host) => host === agentHost || !covers(grant.hosts, host) || !covers(ofTenant, host),
+      (host) =>
+        host === agentHost ||
+        !coversHost(grant.hosts, host) ||
+        !coversHost(tenantHostPatterns, host),
     )
     return denied === undefined
       ? undefined
       : { status: 403, error: `host not permitted: ${denied}` }
   }
 
-  private whyElsewhere(
+  private findRedirectReason(
     { headers }: LocalRequest,
     routeKey: RouteKey,
     { listenerId }: AgentAnnouncement,
   ): string | undefined {
     if (this.isLeaving) return 'node is leaving'
     const { placement, tunnels } = this.options
-    return placement.whyElsewhere(headers, { routeKey, listenerId }, tunnels)
+    return placement.findRedirectReason(headers, { routeKey, listenerId }, tunnels)
   }
 }
 
 /** Returns the percent-decoded endpoint id from the path, or the error to send. */
-function endpointOf(url: string): string | UpstreamError {
+function parseEndpointId(url: string): string | UpstreamError {
   const segment = LISTENER_ROUTE.exec(url)?.[1]
   if (segment === undefined) {
     return wrongPortResponse('upstream', url) ?? { status: 404, error: 'not found' }

@@ -23,7 +23,7 @@ function tunnels({ isRenewing = false, hasJustOpened = false } = {}): TunnelSet 
 }
 
 test('Placement: responses carry the percent-encoded node id and the live node count', () => {
-  expect(placement(3).fields()).toEqual({ 'x-piko-node': 'n%2F1', 'x-piko-cluster': '3' })
+  expect(placement(3).headers()).toEqual({ 'x-piko-node': 'n%2F1', 'x-piko-cluster': '3' })
 })
 
 test.each([
@@ -39,52 +39,52 @@ test.each([
 
 test.each(['n%2F1', 'n2, n%2F1', ' n%2F1 ,n2'])('Placement: %j avoids this node', (nodes) => {
   const headers = { 'x-piko-avoid': nodes }
-  const why = placement().whyElsewhere(headers, LISTENER, tunnels())
+  const why = placement().findRedirectReason(headers, LISTENER, tunnels())
   expect(why).toBe('the listener avoids this node')
   // A listener that was asked to reconnect with a fresh token may use any node.
   const renewing = tunnels({ isRenewing: true, hasJustOpened: true })
-  expect(placement().whyElsewhere(headers, LISTENER, renewing)).toBeUndefined()
+  expect(placement().findRedirectReason(headers, LISTENER, renewing)).toBeUndefined()
 })
 
 test('Placement: accepts a listener that avoids only other nodes', () => {
   const headers = { 'x-piko-avoid': 'n2,n%2F11,n/1' }
-  expect(placement().whyElsewhere(headers, LISTENER, tunnels())).toBeUndefined()
+  expect(placement().findRedirectReason(headers, LISTENER, tunnels())).toBeUndefined()
 })
 
 test('Placement: sends a second tunnel opened right after the first to another node', () => {
   const opened = tunnels({ hasJustOpened: true })
-  expect(placement(2).whyElsewhere({}, LISTENER, opened)).toBe(
+  expect(placement(2).findRedirectReason({}, LISTENER, opened)).toBe(
     'the listener has a tunnel to this node',
   )
-  expect(placement(1).whyElsewhere({}, LISTENER, opened)).toBeUndefined()
-  expect(placement(2).whyElsewhere({}, LISTENER, tunnels())).toBeUndefined()
+  expect(placement(1).findRedirectReason({}, LISTENER, opened)).toBeUndefined()
+  expect(placement(2).findRedirectReason({}, LISTENER, tunnels())).toBeUndefined()
 })
 
 test('Placement: accepts extra tunnels from a listener that holds them deliberately', () => {
   const headers = { 'x-piko-holds': '3' }
   const opened = tunnels({ hasJustOpened: true })
-  expect(placement().whyElsewhere(headers, LISTENER, opened)).toBeUndefined()
+  expect(placement().findRedirectReason(headers, LISTENER, opened)).toBeUndefined()
 })
 
 test("Placement: the node with the most tunnels accepts only a holding listener's first tunnel", () => {
   const why = (set: TunnelSet) =>
-    placement(2, true).whyElsewhere({ 'x-piko-holds': '0' }, LISTENER, set)
+    placement(2, true).findRedirectReason({ 'x-piko-holds': '0' }, LISTENER, set)
   expect(why(tunnels())).toBeUndefined()
   expect(why(tunnels({ hasJustOpened: true }))).toBe('the listener has a tunnel to this node')
 })
 
 test('Placement: a refusal reports the number of other nodes, not counting a draining node', () => {
-  expect(placement(3).elsewhereFields(false)).toEqual({ 'x-piko-other-nodes': '2' })
-  expect(placement(3).elsewhereFields(true)).toEqual({ 'x-piko-other-nodes': '3' })
+  expect(placement(3).redirectHeaders(false)).toEqual({ 'x-piko-other-nodes': '2' })
+  expect(placement(3).redirectHeaders(true)).toEqual({ 'x-piko-other-nodes': '3' })
 })
 
 test('Placement: a listener that holds several tunnels here counts as stuck for a few seconds', () => {
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
   const node = placement()
-  node.dialled({ 'x-piko-holds': '2' })
+  node.recordDial({ 'x-piko-holds': '2' })
   expect(node.hasStuckListener).toBe(false)
-  node.dialled({ 'x-piko-holds': '3' })
+  node.recordDial({ 'x-piko-holds': '3' })
   expect(node.hasStuckListener).toBe(true)
   vi.advanceTimersByTime(4_000)
   expect(node.hasStuckListener).toBe(false)

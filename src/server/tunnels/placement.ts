@@ -1,19 +1,19 @@
 import type { IncomingHttpHeaders } from 'node:http'
 import {
-  AVOID_FIELD,
-  CLUSTER_FIELD,
-  HOLDS_FIELD,
-  MOVES_FIELD,
-  NODE_FIELD,
-  OTHER_NODES_FIELD,
-  WANTS_NODES_FIELD,
-} from '../../protocol/header-fields.ts'
-import type { ListenerName } from './expected-listeners.ts'
+  AVOID_HEADER,
+  CLUSTER_HEADER,
+  HOLDS_HEADER,
+  MOVES_HEADER,
+  NODE_HEADER,
+  OTHER_NODES_HEADER,
+  WANTS_NODES_HEADER,
+} from '../../protocol/piko-headers.ts'
+import type { ListenerRef } from './expected-listeners.ts'
 import type { TunnelSet } from './tunnel-set.ts'
 import type { DialledListeners } from './upstream-demand.ts'
 
 /** The default for listeners that do not send `x-piko-wants-nodes`. */
-const WANTED_NODES = 2
+const DEFAULT_WANTED_NODES = 2
 
 /** A listener that holds this many tunnels here is unlikely to reach another node without help. */
 const STUCK_HOLDS = 3
@@ -23,7 +23,7 @@ const STUCK_MS = 4_000
  * How long to cache `hasMostTunnels`. Counting all nodes' tunnels on every dial of a reconnect
  * storm would be too expensive.
  */
-const COUNTED_MS = 250
+const COUNT_CACHE_MS = 250
 
 /**
  * Handles the handshake headers that spread a listener's tunnels across nodes. Behind a load
@@ -32,14 +32,14 @@ const COUNTED_MS = 250
 export class Placement implements DialledListeners {
   private readonly node: string
   private readonly liveNodes: () => number
-  private readonly hasMost: () => boolean
-  private most = { isTrue: false, untilMs: 0 }
+  private readonly hasMostTunnels: () => boolean
+  private hasMostCache = { isTrue: false, untilMs: 0 }
   private stuckAtMs = Number.NEGATIVE_INFINITY
   movedHereMs = Number.NEGATIVE_INFINITY
 
   /** `hasMostTunnels` reports whether this node has more tunnels than every other node. */
-  constructor(nodeId: string, liveNodes: () => number, hasMost: () => boolean) {
-    this.hasMost = hasMost
+  constructor(nodeId: string, liveNodes: () => number, hasMostTunnels: () => boolean) {
+    this.hasMostTunnels = hasMostTunnels
     this.node = encodeURIComponent(nodeId)
     this.liveNodes = liveNodes
   }
@@ -50,8 +50,8 @@ export class Placement implements DialledListeners {
   }
 
   /** Records a dial from a listener with a valid token. */
-  dialled(headers: IncomingHttpHeaders): void {
-    if (Number(headers[HOLDS_FIELD]) >= STUCK_HOLDS) this.stuckAtMs = performance.now()
+  recordDial(headers: IncomingHttpHeaders): void {
+    if (Number(headers[HOLDS_HEADER]) >= STUCK_HOLDS) this.stuckAtMs = performance.now()
     if (this.isMove(headers)) this.movedHereMs = performance.now()
   }
 
@@ -60,8 +60,8 @@ export class Placement implements DialledListeners {
   }
 
   /** The headers for every handshake response. */
-  fields(): Readonly<Record<string, string>> {
-    return { [NODE_FIELD]: this.node, [CLUSTER_FIELD]: String(this.liveNodes()) }
+  headers(): Readonly<Record<string, string>> {
+    return { [NODE_HEADER]: this.node, [CLUSTER_HEADER]: String(this.liveNodes()) }
   }
 
   /**
@@ -69,7 +69,7 @@ export class Placement implements DialledListeners {
    * one joins.
    */
   isShortOfNodes(headers: IncomingHttpHeaders): boolean {
-    return this.liveNodes() < Number(headers[WANTS_NODES_FIELD] ?? WANTED_NODES)
+    return this.liveNodes() < Number(headers[WANTS_NODES_HEADER] ?? DEFAULT_WANTED_NODES)
   }
 
   /**
@@ -77,33 +77,33 @@ export class Placement implements DialledListeners {
    * balancer keeps choosing this node until it has more connections.
    */
   private isHolding(headers: IncomingHttpHeaders): boolean {
-    return headers[HOLDS_FIELD] !== undefined
+    return headers[HOLDS_HEADER] !== undefined
   }
 
   /** Whether the tunnel replaces one that the listener was asked to leave. */
   isMove(headers: IncomingHttpHeaders): boolean {
-    return headers[MOVES_FIELD] !== undefined
+    return headers[MOVES_HEADER] !== undefined
   }
 
   /** Whether this is an additional tunnel: the listener already has one, and is keeping it. */
-  isFurther(headers: IncomingHttpHeaders): boolean {
-    return !this.isMove(headers) && (headers[AVOID_FIELD] !== undefined || this.isHolding(headers))
+  isAdditionalTunnel(headers: IncomingHttpHeaders): boolean {
+    return !this.isMove(headers) && (headers[AVOID_HEADER] !== undefined || this.isHolding(headers))
   }
 
   /** Returns why the listener should connect to another node instead, or undefined to accept it. */
-  whyElsewhere(
+  findRedirectReason(
     headers: IncomingHttpHeaders,
-    listener: ListenerName,
-    sessions: TunnelSet,
+    listener: ListenerRef,
+    tunnels: TunnelSet,
   ): string | undefined {
     if (this.isAvoided(headers)) {
-      return sessions.isRenewing(listener) ? undefined : 'the listener avoids this node'
+      return tunnels.isRenewing(listener) ? undefined : 'the listener avoids this node'
     }
     if (this.isAlone) return undefined
-    const isSpare = this.isHolding(headers)
-      ? sessions.hasStaying(listener) && this.isHoldingInVain
-      : sessions.hasJustOpened(listener)
-    return isSpare ? 'the listener has a tunnel to this node' : undefined
+    const isRedundant = this.isHolding(headers)
+      ? tunnels.hasStaying(listener) && this.isHoldingFutile
+      : tunnels.hasJustOpened(listener)
+    return isRedundant ? 'the listener has a tunnel to this node' : undefined
   }
 
   /**
@@ -111,24 +111,24 @@ export class Placement implements DialledListeners {
    * has the most, the listener came for another reason, such as a URL that points only here, and
    * extra tunnels will not help.
    */
-  private get isHoldingInVain(): boolean {
+  private get isHoldingFutile(): boolean {
     const nowMs = performance.now()
-    if (nowMs >= this.most.untilMs)
-      this.most = { isTrue: this.hasMost(), untilMs: nowMs + COUNTED_MS }
-    return this.most.isTrue
+    if (nowMs >= this.hasMostCache.untilMs)
+      this.hasMostCache = { isTrue: this.hasMostTunnels(), untilMs: nowMs + COUNT_CACHE_MS }
+    return this.hasMostCache.isTrue
   }
 
   /**
    * The headers for a response that sends the listener elsewhere. A draining node is already
    * excluded from the live count.
    */
-  elsewhereFields(isLeaving: boolean): Readonly<Record<string, string>> {
-    return { [OTHER_NODES_FIELD]: String(this.liveNodes() - (isLeaving ? 0 : 1)) }
+  redirectHeaders(isLeaving: boolean): Readonly<Record<string, string>> {
+    return { [OTHER_NODES_HEADER]: String(this.liveNodes() - (isLeaving ? 0 : 1)) }
   }
 
   /** Whether the listener asks to avoid this node. */
   private isAvoided(headers: IncomingHttpHeaders): boolean {
-    const nodes = headers[AVOID_FIELD]
+    const nodes = headers[AVOID_HEADER]
     return typeof nodes === 'string' && nodes.split(',').some((node) => node.trim() === this.node)
   }
 }

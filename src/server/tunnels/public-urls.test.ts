@@ -15,7 +15,10 @@ test.each([
   ['https://*.piko.example.com', 'orders', 'acme', 'https://orders.acme.example.com'],
   ['https://*.piko.example.com', 'orders', 'umbrella', undefined],
   ['', 'orders', '', undefined],
-])('PublicUrls: builds the URL from %s for endpoint %s of tenant "%s"', (publicUrl, endpointId, tenantId, expected) => {
-  const fields = new PublicUrls({ publicUrl, tenants }).fieldOf({ endpointId, tenantId })
-  expect(fields['x-piko-public-url']).toBe(expected)
-})
+])(
+  'PublicUrls: builds the URL from %s for endpoint %s of tenant "%s"',
+  (publicUrl, endpointId, tenantId, expected) => {
+    const headers = new PublicUrls({ publicUrl, tenants }).buildHeader({ endpointId, tenantId })
+    expect(headers['x-piko-public-url']).toBe(expected)
+  },
+)

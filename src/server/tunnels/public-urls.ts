@@ -1,6 +1,6 @@
-import { PUBLIC_URL_FIELD } from '../../protocol/header-fields.ts'
+import { PUBLIC_URL_HEADER } from '../../protocol/piko-headers.ts'
 import { isHostLabel } from '../../std/host-label.ts'
-import { domainsOf } from '../../auth/settings.ts'
+import { getTenantDomains } from '../../auth/settings.ts'
 
 export interface PublicUrlOptions {
   /** `proxy.public_url`, such as `https://*.piko.example.com`. Empty if it is unset. */
@@ -29,19 +29,19 @@ export class PublicUrls {
    * Returns the handshake response header with the URL. It is omitted if the endpoint has no URL,
    * or if its host is in `uncertifiedHosts` and so will not get a certificate.
    */
-  fieldOf(
+  buildHeader(
     endpoint: {
       readonly endpointId: string
       readonly tenantId: string
     },
-    deadHosts: readonly string[] = [],
+    uncertifiedHosts: readonly string[] = [],
   ): Readonly<Record<string, string>> {
-    const url = this.urlOf(endpoint)
-    if (url === undefined || deadHosts.includes(url.hostname)) return {}
-    return { [PUBLIC_URL_FIELD]: url.href.replace(/\/$/, '') }
+    const url = this.buildUrl(endpoint)
+    if (url === undefined || uncertifiedHosts.includes(url.hostname)) return {}
+    return { [PUBLIC_URL_HEADER]: url.href.replace(/\/$/, '') }
   }
 
-  private urlOf({
+  private buildUrl({
     endpointId,
     tenantId,
   }: {
@@ -50,7 +50,7 @@ export class PublicUrls {
   }): URL | undefined {
     if (this.publicUrl === '') return undefined
     const url = new URL(this.publicUrl)
-    const [domain] = domainsOf(this.tenants.get(tenantId) ?? { domains: [] })
+    const [domain] = getTenantDomains(this.tenants.get(tenantId) ?? { domains: [] })
     // Without a tenant domain, clients select the tenant with a header, which a URL cannot express.
     if (tenantId !== '' && domain === undefined) return undefined
     const pattern = domain === undefined ? url.hostname : `*.${domain}`

@@ -49,9 +49,9 @@ class World {
 
   /** Adds a peer with the given upstream count for each endpoint. */
   join(id: string, ...counts: number[]): void {
-    this.table.joined(id, '10.0.0.2:8003', 0)
+    this.table.addNode(id, '10.0.0.2:8003', 0)
     for (const [i, count] of counts.entries()) {
-      this.table.upserted(id, endpointKey(asRouteKey(`endpoint-${i}`)), String(count), 0)
+      this.table.upsertKey(id, endpointKey(asRouteKey(`endpoint-${i}`)), String(count), 0)
     }
   }
 }
@@ -68,10 +68,10 @@ test('Rebalancer: an overloaded node sheds upstreams every second until it reach
     message: 'rebalancing',
     fields: { upstreams: 100, 'sent-away': 7 },
   })
-  world.table.upserted('n2', endpointKey(asRouteKey('endpoint-0')), '27', 0)
+  world.table.upsertKey('n2', endpointKey(asRouteKey('endpoint-0')), '27', 0)
   vi.advanceTimersByTime(1_000)
   expect(world.shed).toEqual([7, 7])
-  world.table.upserted('n2', endpointKey(asRouteKey('endpoint-0')), '34', 0)
+  world.table.upsertKey('n2', endpointKey(asRouteKey('endpoint-0')), '34', 0)
   vi.advanceTimersByTime(60_000)
   expect(world.shed.slice(2).reduce((sum, count) => sum + count, 0)).toBeLessThanOrEqual(4)
 })
@@ -86,9 +86,9 @@ test('Rebalancer: sheds nothing on a single node or without a threshold', () => 
 test('Rebalancer: ignores nodes that are unreachable, have left or are leaving', () => {
   const world = new World(100)
   for (const id of ['unreachable', 'left', 'leaving']) world.join(id)
-  world.table.unreachable('unreachable', 0)
-  world.table.left('left', 0)
-  world.table.upserted('leaving', LEAVING_KEY, 'true', 0)
+  world.table.markUnreachable('unreachable', 0)
+  world.table.markLeft('left', 0)
+  world.table.upsertKey('leaving', LEAVING_KEY, 'true', 0)
   vi.advanceTimersByTime(10_000)
   expect(world.shed).toEqual([])
 })
@@ -106,10 +106,10 @@ test('Rebalancer: sends upstreams to a node that requests them until both have t
   world.join('n2', 29)
   vi.advanceTimersByTime(1_000)
   expect(world.lent).toEqual([])
-  world.table.upserted('n2', SEEKS_UPSTREAMS_KEY, 'true', 0)
+  world.table.upsertKey('n2', SEEKS_UPSTREAMS_KEY, 'true', 0)
   vi.advanceTimersByTime(1_000)
   expect(world.lent).toEqual([[8, [true, false]]])
-  world.table.upserted('n2', endpointKey(asRouteKey('endpoint-0')), '37', 0)
+  world.table.upsertKey('n2', endpointKey(asRouteKey('endpoint-0')), '37', 0)
   vi.advanceTimersByTime(10_000)
   expect([world.lent.length, world.shed]).toEqual([1, []])
 })
@@ -123,7 +123,7 @@ test('Rebalancer: only the node with the fewest upstreams requests more, and it 
       ['n3', 29],
     ] as const) {
       world.join(id, count)
-      world.table.upserted(id, SEEKS_UPSTREAMS_KEY, 'true', 0)
+      world.table.upsertKey(id, SEEKS_UPSTREAMS_KEY, 'true', 0)
     }
   }
   vi.advanceTimersByTime(1_000)

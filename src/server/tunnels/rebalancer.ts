@@ -2,7 +2,7 @@ import type { ClusterTable } from '../../cluster/cluster-table.ts'
 import { SEEKS_UPSTREAMS_KEY, type ClusterNode } from '../../cluster/node.ts'
 import {
   upstreamsToHandOver,
-  upstreamsToLend,
+  upstreamsToDonate,
   upstreamsToShed,
   type RebalanceConfig,
 } from '../../cluster/rebalance.ts'
@@ -30,7 +30,7 @@ export interface RebalancerOptions {
 export interface SheddingUpstreams {
   /** The number of upstreams that have not been asked to leave. */
   readonly stayingCount: number
-  redial(why: Rebalancing): void
+  redial(request: Rebalancing): void
   /** Each worker's upstreams, if the node has workers. */
   readonly workers?: readonly SheddingUpstreams[]
 }
@@ -52,28 +52,28 @@ export class Rebalancer {
   }
 
   start(): void {
-    this.timer = setInterval(() => this.compare(), INTERVAL_MS)
+    this.timer = setInterval(() => this.rebalance(), INTERVAL_MS)
   }
 
   stop(): void {
     clearInterval(this.timer)
   }
 
-  private compare(): void {
+  private rebalance(): void {
     const { config, table, upstreams, logger } = this.options
-    const peers = stayingPeers(table)
-    const others = peers.map(({ count }) => count)
-    this.seek(others)
-    const seeker = this.seeksUpstreams ? undefined : seekerOf(peers)
+    const peers = getStayingPeers(table)
+    const peerCounts = peers.map(({ count }) => count)
+    this.updateDemand(peerCounts)
+    const seeker = this.seeksUpstreams ? undefined : findSeeker(peers)
     if (config.threshold === 0 && seeker === undefined) return
     const local = upstreams.stayingCount
-    const excess = upstreamsToShed(local, others, config)
+    const excess = upstreamsToShed(local, peerCounts, config)
     const lent =
       seeker === undefined
         ? 0
-        : Math.min(upstreamsToLend(local, seeker.count, others.length + 1), LENT_MAX)
+        : Math.min(upstreamsToDonate(local, seeker.count, peerCounts.length + 1), LENT_MAX)
     const count = Math.max(excess, lent)
-    if (count === 0) return this.evenOutWorkers(others)
+    if (count === 0) return this.balanceWorkers(peerCounts)
     logger.info('rebalancing', { upstreams: local, 'sent-away': count })
     if (seeker !== undefined && lent > excess) {
       upstreams.redial({ reason: 'peer-seeks', count, there: [...seeker.node.endpoints.keys()] })
@@ -84,12 +84,12 @@ export class Rebalancer {
    * Balances the workers. When one dies, its tunnels move to the others before its replacement has
    * started.
    */
-  private evenOutWorkers(others: readonly number[]): void {
+  private balanceWorkers(peerCounts: readonly number[]): void {
     const { config, upstreams, logger } = this.options
     const { workers } = upstreams
     if (workers === undefined) return
     const staying = workers.map(({ stayingCount }) => stayingCount)
-    const counts = upstreamsToHandOver(staying, others, config)
+    const counts = upstreamsToHandOver(staying, peerCounts, config)
     for (const [i, count] of counts.entries()) {
       if (count === 0) continue
       logger.info('rebalancing workers', { upstreams: staying[i], 'sent-away': count })
@@ -98,17 +98,17 @@ export class Rebalancer {
   }
 
   /** Advertises whether this node requests upstreams from its peers. */
-  private seek(others: readonly number[]): void {
-    const seeksUpstreams = this.demand.isOn(performance.now(), () => this.hasFewest(others))
+  private updateDemand(peerCounts: readonly number[]): void {
+    const seeksUpstreams = this.demand.isActive(performance.now(), () => this.hasFewest(peerCounts))
     if (seeksUpstreams === this.seeksUpstreams) return
     this.seeksUpstreams = seeksUpstreams
     this.options.advertise(SEEKS_UPSTREAMS_KEY, String(seeksUpstreams))
   }
 
   /** A least-connections load balancer sends every dial to the node with the fewest tunnels. */
-  private hasFewest(others: readonly number[]): boolean {
+  private hasFewest(peerCounts: readonly number[]): boolean {
     const local = this.options.upstreams.stayingCount
-    return Math.min(...others) >= local && Math.max(...others) > local
+    return Math.min(...peerCounts) >= local && Math.max(...peerCounts) > local
   }
 }
 
@@ -119,28 +119,30 @@ interface Peer {
 }
 
 /** Finds the peer that requests upstreams. If several briefly do, picks the one with the fewest. */
-function seekerOf(peers: readonly Peer[]): Peer | undefined {
+function findSeeker(peers: readonly Peer[]): Peer | undefined {
   return peers.filter(({ node }) => node.seeksUpstreams).sort((a, b) => a.count - b.count)[0]
 }
 
 /** Returns the peers that upstreams can move to. */
-export function stayingPeers(table: ClusterTable): readonly Peer[] {
+export function getStayingPeers(table: ClusterTable): readonly Peer[] {
   const nodes = [...table.nodes()].filter((node) => {
     const isOther = node !== table.localNode && !node.isWorker
     return isOther && node.status === 'reachable' && !node.isLeaving
   })
-  return nodes.map((node) => ({ node, count: table.tunnelCountOf(node) }))
+  return nodes.map((node) => ({ node, count: table.countTunnels(node) }))
 }
 
 /** Whether this node, including its workers, has more tunnels than every other node. */
 export function hasMostTunnels(table: ClusterTable): boolean {
-  const own = [...table.nodes()].filter((node) => node === table.localNode || node.isWorker)
-  const count = own.reduce((sum, node) => sum + table.tunnelCountOf(node), 0)
-  return stayingPeers(table).every((peer) => peer.count < count)
+  const localProcesses = [...table.nodes()].filter(
+    (node) => node === table.localNode || node.isWorker,
+  )
+  const count = localProcesses.reduce((sum, node) => sum + table.countTunnels(node), 0)
+  return getStayingPeers(table).every((peer) => peer.count < count)
 }
 
 /** A node's tunnels across all of its workers. */
 export interface NodeTunnels extends SheddingUpstreams {
   readonly count: number
-  redial(why: NodeRedial): void
+  redial(request: NodeRedial): void
 }

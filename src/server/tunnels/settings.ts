@@ -8,10 +8,10 @@ import {
 } from '../../config/schema/number-fields.ts'
 import { section, type ConfigOf } from '../../config/schema/section.ts'
 import { address, url } from '../../config/schema/text-fields.ts'
-import { connectionLimitFields, networks, trustedHopsField } from '../../net/limits/settings.ts'
+import { connectionLimitFields, cidrList, trustedHopsField } from '../../net/limits/settings.ts'
 import { serverTlsSection, unusedClientTlsSection } from '../../net/tls/settings.ts'
 import { allowedOrigins } from '../../net/http/web-page-settings.ts'
-import { authSection, tenantItems, tenantMistakes } from '../../auth/settings.ts'
+import { authSection, tenantItems, validateTenants } from '../../auth/settings.ts'
 
 /** Limits on upstream port connections and on tunnels. */
 const limitsSection = section(
@@ -21,7 +21,9 @@ const limitsSection = section(
       default: 50_000,
       min: 0,
       reload: 'workers',
-      help: 'Maximum concurrent tunnels. Further listeners get a 503 and retry. 0 disables the limit.',
+      help:
+        'Maximum concurrent tunnels. Further listeners get a ' +
+        '503 and retry. 0 disables the limit.',
     }),
     maxTunnelsPerAddress: integer({
       default: 4_096,
@@ -29,16 +31,16 @@ const limitsSection = section(
       reload: 'workers',
       help:
         'Maximum concurrent tunnels from one address. Further listeners get a 429 and retry. ' +
-          '0 disables the limit.',
+        '0 disables the limit.',
     }),
     floodBanMs: duration({
       default: '10s',
       reload: true,
       help:
         'How long an address is banned (gets no response) after it floods a tunnel with ' +
-          'empty frames, sends a request head that never ends, sends more than 20 oversized or ' +
-          'non-HTTP heads within a second, or sends more than 100 bad tokens. The ban grows up ' +
-          'to eightfold if the flood continues. 0 disables bans.',
+        'empty frames, sends a request head that never ends, sends more than 20 oversized or ' +
+        'non-HTTP heads within a second, or sends more than 100 bad tokens. The ban grows up ' +
+        'to eightfold if the flood continues. 0 disables bans.',
     }),
     handshakeTimeoutMs: duration({
       default: '10s',
@@ -58,7 +60,8 @@ const limitsSection = section(
       min: 1,
       max: 1_000_000,
       reload: 'workers',
-      help: 'Maximum concurrent requests and connections per tunnel. Further ones go to another ' +
+      help:
+        'Maximum concurrent requests and connections per tunnel. Further ones go to another ' +
         'upstream.',
     }),
     maxUnackedStreams: integer({
@@ -68,7 +71,7 @@ const limitsSection = section(
       reload: 'workers',
       help:
         'Maximum streams per tunnel that the listener has not accepted yet. Go Piko ' +
-          'listeners reset streams beyond 256.',
+        'listeners reset streams beyond 256.',
     }),
     maxBufferedBytes: bytes({
       default: '256MiB',
@@ -76,7 +79,7 @@ const limitsSection = section(
       reload: 'workers',
       help:
         'Maximum response bytes that a tunnel may buffer for slow clients. Beyond this, ' +
-          'streams of the client with the most buffered data are reset.',
+        'streams of the client with the most buffered data are reset.',
     }),
   },
   { help: 'Connection and tunnel limits.' },
@@ -91,7 +94,7 @@ const rebalanceSection = section(
       min: 0,
       help:
         "How far this node's upstream count may exceed the average of the live nodes before " +
-          'it sheds upstreams: 0.2 means 20%. 0 disables rebalancing.',
+        'it sheds upstreams: 0.2 means 20%. 0 disables rebalancing.',
     }),
     shedRate: number({
       default: 0.005,
@@ -131,29 +134,31 @@ export const upstreamSection = section(
     }),
     advertiseAddr: address({
       ifEmpty: 'harmless',
-      help: 'Unused; accepted for compatibility with the Go Piko. Other nodes do not need this ' +
+      help:
+        'Unused; accepted for compatibility with the Go Piko. Other nodes do not need this ' +
         "port's address.",
     }),
     publicUrl: url({
       ifEmpty: 'harmless',
       reload: true,
-      help: 'URL at which agents reach the upstream ports. The dashboard uses it in the commands ' +
+      help:
+        'URL at which agents reach the upstream ports. The dashboard uses it in the commands ' +
         'it shows.',
     }),
     shareProxyPort: flag({
       reload: true,
       help:
         'Whether agents may also register on the proxy port, at the host of public_url. This ' +
-          "port's keys and limits still apply. Requires keys, and cannot be combined with " +
-          'tls.client_cas.',
+        "port's keys and limits still apply. Requires keys, and cannot be combined with " +
+        'tls.client_cas.',
     }),
-    trustedProxies: networks({
+    trustedProxies: cidrList({
       ifEmpty: 'harmless',
       reload: true,
       help:
         'Addresses or CIDR ranges (10.0.0.0/8) of the load balancers in front of this port. ' +
-          "Piko reads an agent's IP from their X-Forwarded-For. For agents on the proxy port, " +
-          'proxy.trusted_proxies and proxy.trusted_hops apply instead.',
+        "Piko reads an agent's IP from their X-Forwarded-For. For agents on the proxy port, " +
+        'proxy.trusted_proxies and proxy.trusted_hops apply instead.',
     }),
     trustedHops: trustedHopsField,
     allowedOrigins: allowedOrigins('register as upstreams here'),
@@ -167,14 +172,14 @@ export const upstreamSection = section(
       implied: true,
       help:
         'Whether each tenant has its own endpoint namespace. If disabled, all tenants share ' +
-          "one namespace, as in the Go Piko, and a tenant can register for another tenant's " +
-          'endpoint.',
+        "one namespace, as in the Go Piko, and a tenant can register for another tenant's " +
+        'endpoint.',
     }),
     enrollment: enrollmentSection,
     rebalance: rebalanceSection,
   },
   {
     help: 'The port on which agents and SDK programs open tunnels.',
-    check: ({ tenants }) => tenantMistakes(tenants),
+    check: ({ tenants }) => validateTenants(tenants),
   },
 )

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { TokenExpiry, tokenTerm } from './token-expiry.ts'
+import { TokenExpiry, computeTokenSchedule } from './token-expiry.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -7,7 +7,7 @@ afterEach(() => void vi.useRealTimers())
 /** Records the events of a token with the given lifetime. */
 function watched(afterMs: number): { events: string[]; expiry: TokenExpiry } {
   const events: string[] = []
-  const expiry = new TokenExpiry(tokenTerm(Date.now() + afterMs), {
+  const expiry = new TokenExpiry(computeTokenSchedule(Date.now() + afterMs), {
     expiring: () => events.push('expiring'),
     expired: () => events.push('expired'),
   })
@@ -30,19 +30,22 @@ test.each([
   [60_000, 12_000],
   [4_000, 1_500],
   [1_000, 600],
-])('TokenExpiry: a token valid for %i ms is reported as expiring in its last %i ms', (lifeMs, leadMs) => {
-  const { events } = watched(lifeMs)
-  vi.advanceTimersByTime(lifeMs - leadMs - 1)
-  expect(events).toEqual([])
-  vi.advanceTimersByTime(leadMs / 2 + 2)
-  expect(events).toEqual(['expiring'])
-})
+])(
+  'TokenExpiry: a token valid for %i ms is reported as expiring in its last %i ms',
+  (lifeMs, leadMs) => {
+    const { events } = watched(lifeMs)
+    vi.advanceTimersByTime(lifeMs - leadMs - 1)
+    expect(events).toEqual([])
+    vi.advanceTimersByTime(leadMs / 2 + 2)
+    expect(events).toEqual(['expiring'])
+  },
+)
 
 test('TokenExpiry: jitters the notifications of tokens that expire together', () => {
   const startMs = Date.now()
   const renewedMs = new Set<number>()
   for (let i = 0; i < 50; i++) {
-    void new TokenExpiry(tokenTerm(startMs + 100_000), {
+    void new TokenExpiry(computeTokenSchedule(startMs + 100_000), {
       expiring: () => renewedMs.add(Date.now()),
       expired: () => {},
     })

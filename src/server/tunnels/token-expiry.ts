@@ -13,13 +13,13 @@ export interface TokenExpiryHandler {
  * to between 1.5 s and 30 s. The lead time is also capped at 60% of the lifetime, since 1.5 s would
  * be too much for a two-second token.
  */
-const LEAD_SHARE = 0.2
+const LEAD_FRACTION = 0.2
 const LEAD_MIN_MS = 1_500
 const LEAD_MAX_MS = 30_000
-const LEAD_SHARE_MAX = 0.6
+const LEAD_FRACTION_MAX = 0.6
 
 /** A token's schedule, as Unix times in ms. Infinite for a token that never expires. */
-export interface TokenTerm {
+export interface TokenSchedule {
   /** When the listener should send a new token over the open tunnel. */
   readonly renewAtMs: number
   readonly expiringAtMs: number
@@ -31,31 +31,31 @@ export interface TokenTerm {
  * remaining lifetime, so a listener that keeps sending the same token is asked increasingly often.
  * The times are jittered, so that tunnels whose tokens expire together do not all act at once.
  */
-export function tokenTerm(expiresAtMs: number): TokenTerm {
-  const leftMs = expiresAtMs - Date.now()
-  const shareMs = Math.max(LEAD_MIN_MS, leftMs * LEAD_SHARE)
-  const leadMs = Math.min(LEAD_MAX_MS, leftMs * LEAD_SHARE_MAX, shareMs)
+export function computeTokenSchedule(expiresAtMs: number): TokenSchedule {
+  const remainingMs = expiresAtMs - Date.now()
+  const fractionMs = Math.max(LEAD_MIN_MS, remainingMs * LEAD_FRACTION)
+  const leadMs = Math.min(LEAD_MAX_MS, remainingMs * LEAD_FRACTION_MAX, fractionMs)
   return {
-    renewAtMs: Date.now() + leftMs * (0.4 + Math.random() / 10),
+    renewAtMs: Date.now() + remainingMs * (0.4 + Math.random() / 10),
     expiringAtMs: expiresAtMs - leadMs * (0.5 + Math.random() / 2),
     expiresAtMs,
   }
 }
 
 /** Returns the time until renewal is due, in whole milliseconds. */
-export function renewInMs({ renewAtMs }: TokenTerm): number {
+export function renewInMs({ renewAtMs }: TokenSchedule): number {
   return Math.max(0, Math.round(renewAtMs - Date.now()))
 }
 
 /** Runs the expiry timers for one token. */
 export class TokenExpiry {
-  readonly term: TokenTerm
+  readonly schedule: TokenSchedule
   private timer: NodeJS.Timeout | undefined
 
-  constructor(term: TokenTerm, handler: TokenExpiryHandler) {
-    this.term = term
-    this.at(term.expiringAtMs, () => {
-      this.at(term.expiresAtMs, () => handler.expired())
+  constructor(schedule: TokenSchedule, handler: TokenExpiryHandler) {
+    this.schedule = schedule
+    this.runAt(schedule.expiringAtMs, () => {
+      this.runAt(schedule.expiresAtMs, () => handler.expired())
       handler.expiring()
     })
   }
@@ -64,11 +64,11 @@ export class TokenExpiry {
     clearTimeout(this.timer)
   }
 
-  private at(timeMs: number, act: () => void): void {
+  private runAt(timeMs: number, callback: () => void): void {
     if (timeMs === Number.POSITIVE_INFINITY) return
     const delayMs = timeMs - Date.now()
     this.timer = setTimeout(
-      () => (delayMs > TIMER_MAX_MS ? this.at(timeMs, act) : act()),
+      () => (delayMs > TIMER_MAX_MS ? this.runAt(timeMs, callback) : callback()),
       Math.min(delayMs, TIMER_MAX_MS),
     )
   }

@@ -27,17 +27,17 @@ export class TunnelEvents {
   /** Reports a new tunnel. Returns a function that reports its close. */
   opened(registration: Registration): (end: TunnelEnd) => void {
     const { agent, routeKey, endpointId, tenantId, movesFirst, isMove } = registration
-    const about = { subject: endpointId, tenantId }
-    const data = dataOf(registration)
+    const subject = { subject: endpointId, tenantId }
+    const data = toEventData(registration)
     const listener = agent.listenerId === '' ? '' : `${agent.listenerId} ${routeKey}`
     const isFirst = this.count(listener, 1) === 1
-    if (isFirst && !isMove) this.emit({ type: 'tunnel.connected', ...about, data })
+    if (isFirst && !isMove) this.emit({ type: 'tunnel.connected', ...subject, data })
     return ({ code, wasAskedToMove, hasExpired }) => {
       const isLast = this.count(listener, -1) === 0
       const hasMoved = movesFirst && wasAskedToMove && code === 'closed' && !hasExpired
       if (!isLast || hasMoved) return
       const reason = hasExpired ? 'token-expired' : code
-      this.emit({ type: 'tunnel.disconnected', ...about, data: { ...data, reason } })
+      this.emit({ type: 'tunnel.disconnected', ...subject, data: { ...data, reason } })
     }
   }
 
@@ -47,14 +47,14 @@ export class TunnelEvents {
    */
   private count(listener: string, change: 1 | -1): number {
     if (listener === '') return change === 1 ? 1 : 0
-    const count = (this.counts.get(listener) ?? 0) + change
-    if (count === 0) this.counts.delete(listener)
-    else this.counts.set(listener, count)
-    return count
+    const newCount = (this.counts.get(listener) ?? 0) + change
+    if (newCount === 0) this.counts.delete(listener)
+    else this.counts.set(listener, newCount)
+    return newCount
   }
 }
 
-function dataOf({ agent, clientIp }: Registration): EventData {
+function toEventData({ agent, clientIp }: Registration): EventData {
   const { listenerId, name, version, labels } = agent
   return {
     client_ip: clientIp,

@@ -8,12 +8,12 @@ import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream } from '../../yamux/session.ts'
 import type { ExceededLimits } from '../limits/exceeded-limits.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
-import { noteSessionLimit } from '../limits/session-limit.ts'
+import { recordSessionLimit } from '../limits/session-limit.ts'
 import type { Release, TenantQuotas } from '../tenants/quotas.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
-import { shownAgent } from './agent-announcements.ts'
+import { toAgentLogFields } from './agent-announcements.ts'
 import type { ClaimedHosts } from './claimed-hosts.ts'
-import type { EndpointNameAdvice } from './endpoint-name-advice.ts'
+import type { EndpointNameWarnings } from './endpoint-name-warnings.ts'
 import type { Handshake, Registration } from './handshake.ts'
 import type { EndpointMachines } from './endpoint-machines.ts'
 import type { TunnelEnd, TunnelEvents } from './tunnel-events.ts'
@@ -37,10 +37,10 @@ export interface TunnelHostOptions {
   /**
    * A second set of the same limits, for tunnels that accept no requests but still have streams.
    */
-  readonly asideLimits: TunnelLimits
-  readonly quotas: Pick<TenantQuotas, 'setTunnelAside'>
+  readonly drainingLimits: TunnelLimits
+  readonly quotas: Pick<TenantQuotas, 'addDrainingTunnel'>
   readonly claimedHosts: Pick<ClaimedHosts, 'open'>
-  readonly nameAdvice: EndpointNameAdvice
+  readonly nameWarnings: EndpointNameWarnings
   readonly endpointMachines: EndpointMachines
   readonly events: TunnelEvents
   readonly usage: TunnelUsage
@@ -75,7 +75,7 @@ export class TunnelHost {
 
   /** Opens the tunnel for a listener that has completed the handshake. */
   open(transport: Transport, registration: Registration): void {
-    this.options.sessionConfig.own.strain?.sign(performance.now())
+    this.options.sessionConfig.native.overload?.recordSignal(performance.now())
     void new RegisteredTunnel(transport, registration, this)
   }
 }
@@ -97,14 +97,14 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
   private readonly host: TunnelHost
   private readonly registration: Registration
   /** The log fields for every message about this tunnel. */
-  private readonly about: Readonly<Record<string, string>>
+  private readonly logFields: Readonly<Record<string, string>>
   private readonly tunnel: Tunnel
   private readonly token: TunnelToken
   /** Releases the tunnel's slot in the node's limits, either the regular or the draining ones. */
-  private uncount: () => void
+  private releaseNodeSlot: () => void
   /** Releases the tunnel's slot in its tenant's quota. Idempotent. */
   private release: Release
-  private isAside = false
+  private isDraining = false
   private unregister = (): void => {}
   private endPresence: ((end: TunnelEnd) => void) | undefined
   private isRenewing = false
@@ -112,15 +112,15 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
 
   constructor(transport: Transport, registration: Registration, host: TunnelHost) {
     const { endpointId, routeKey, tenantId, clientIp, agent, movesFirst } = registration
-    const { tunnels, limits, nameAdvice, runtime, sessionConfig, logger } = host.options
+    const { tunnels, limits, nameWarnings, runtime, sessionConfig, logger } = host.options
     this.host = host
     this.registration = registration
-    this.about = {
+    this.logFields = {
       'endpoint-id': endpointId,
       'client-ip': clientIp,
       ...(tenantId !== '' && { 'tenant-id': tenantId }),
     }
-    this.uncount = limits.opened(clientIp)
+    this.releaseNodeSlot = limits.opened(clientIp)
     this.release = registration.release
     this.token = new TunnelToken(registration, registration.renewsToken, this)
     this.tunnel = new Tunnel(transport, this, {
@@ -139,46 +139,46 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
       grant: registration.grant,
     })
     tunnels.add(this.tunnel, registration.isSoleTunnel && movesFirst)
-    logger.info('upstream connected', { ...this.about, ...shownAgent(agent) })
-    nameAdvice.registered(routeKey, endpointId, this.about)
-    this.appear(registration)
+    logger.info('upstream connected', { ...this.logFields, ...toAgentLogFields(agent) })
+    nameWarnings.registered(routeKey, endpointId, this.logFields)
+    this.publish(registration)
   }
 
   leaving(): void {
     this.unregister()
-    this.stepAside()
+    this.yieldSlot()
   }
 
   silent(): void {
     const { tunnel } = this
-    if (!this.stepAside()) return tunnel.endAtSilence()
-    const about = { ...this.about, streams: tunnel.streamCount }
-    this.host.options.logger.warn('upstream silent', about)
-    this.disappear('keep-alive-timeout')
+    if (!this.yieldSlot()) return tunnel.endAtSilence()
+    const logFields = { ...this.logFields, streams: tunnel.streamCount }
+    this.host.options.logger.warn('upstream silent', logFields)
+    this.unpublish('keep-alive-timeout')
   }
 
   resumed(): void {
     const { handshake, limits, tunnels, logger } = this.host.options
     const { tunnel, registration } = this
-    logger.info('upstream responds again', this.about)
+    logger.info('upstream responds again', this.logFields)
     if (tunnel.hasLeft) return
     const release = handshake.readmit(registration)
     if (release === undefined) return tunnels.redial({ reason: 'lost-its-place', tunnel })
-    this.uncount()
-    this.uncount = limits.opened(registration.clientIp)
+    this.releaseNodeSlot()
+    this.releaseNodeSlot = limits.opened(registration.clientIp)
     this.release = release
-    this.isAside = false
+    this.isDraining = false
     if (this.isRenewing) release()
-    this.appear({ ...registration, isMove: false })
+    this.publish({ ...registration, isMove: false })
   }
 
   gaveUp(error: YamuxError): void {
-    noteSessionLimit(this.host.options.exceeded, error, this.registration.clientIp)
+    recordSessionLimit(this.host.options.exceeded, error, this.registration.clientIp)
   }
 
   full(): void {
     const { exceeded } = this.host.options
-    exceeded.note('upstream.limits.max_streams_per_tunnel', this.registration.clientIp)
+    exceeded.record('upstream.limits.max_streams_per_tunnel', this.registration.clientIp)
   }
 
   serviceUnreachable(): void {
@@ -187,20 +187,20 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
   }
 
   cut(streams: number): void {
-    this.host.options.logger.warn('ending a tunnel before the node', { ...this.about, streams })
+    this.host.options.logger.warn('ending a tunnel before the node', { ...this.logFields, streams })
   }
 
   closed(error: YamuxError): void {
     const { exceeded, guard, tunnels, logger } = this.host.options
     const { clientIp } = this.registration
-    this.uncount()
+    this.releaseNodeSlot()
     this.release()
-    noteSessionLimit(exceeded, error, clientIp)
+    recordSessionLimit(exceeded, error, clientIp)
     if (error.code === 'flood') guard.ban(clientIp)
     this.token.stop()
     tunnels.remove(this.tunnel)
-    logger.info('upstream disconnected', { ...this.about, reason: error.code })
-    this.disappear(error.code)
+    logger.info('upstream disconnected', { ...this.logFields, reason: error.code })
+    this.unpublish(error.code)
   }
 
   accepted(stream: Stream): void {
@@ -212,14 +212,14 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
   }
 
   renewed({ grant, expiresAtMs }: AdmittedToken): void {
-    const isLonger = expiresAtMs > this.tunnel.tokenExpiresAtMs
+    const isExtended = expiresAtMs > this.tunnel.tokenExpiresAtMs
     this.tunnel.grant = grant
     this.tunnel.tokenExpiresAtMs = expiresAtMs
-    if (isLonger) this.host.options.logger.info('upstream token renewed', this.about)
+    if (isExtended) this.host.options.logger.info('upstream token renewed', this.logFields)
   }
 
   renewalRefused(reason: string): void {
-    this.host.options.logger.warn('upstream token not renewed', { ...this.about, reason })
+    this.host.options.logger.warn('upstream token not renewed', { ...this.logFields, reason })
   }
 
   violated(): void {
@@ -235,27 +235,27 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
 
   expired(): void {
     const { logger, graceMs } = this.host.options
-    logger.info('upstream token expired', this.about)
+    logger.info('upstream token expired', this.logFields)
     this.hasExpired = true
     this.tunnel.expire(graceMs())
   }
 
   /** Registers the tunnel as an upstream and publishes its presence. */
-  private appear(registration: Registration): void {
+  private publish(registration: Registration): void {
     const { registry, claimedHosts, endpointMachines, usage, events } = this.host.options
     const { routeKey, hosts, agent, tenantId, endpointId } = registration
-    const ends: readonly ((end: TunnelEnd) => void)[] = [
+    const cleanups: readonly ((end: TunnelEnd) => void)[] = [
       claimedHosts.open(hosts, routeKey),
-      endpointMachines.opened(routeKey, agent, this.about),
+      endpointMachines.opened(routeKey, agent, this.logFields),
       usage.tunnelOpened(tenantId, endpointId, this.tunnel),
       events.opened(registration),
     ]
-    this.endPresence = (end) => ends.forEach((one) => one(end))
+    this.endPresence = (end) => cleanups.forEach((cleanup) => cleanup(end))
     this.unregister = registry.add(routeKey, this.tunnel)
   }
 
   /** Undoes `publish`. Idempotent. */
-  private disappear(code: TunnelEnd['code']): void {
+  private unpublish(code: TunnelEnd['code']): void {
     const { endPresence, hasExpired } = this
     this.endPresence = undefined
     this.unregister()
@@ -266,21 +266,21 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
    * Moves the tunnel to the draining limits, freeing its slot for the listener's next tunnel.
    * Returns false if too many tunnels are draining.
    */
-  private stepAside(): boolean {
-    if (this.isAside) return true
-    const { asideLimits, quotas } = this.host.options
+  private yieldSlot(): boolean {
+    if (this.isDraining) return true
+    const { drainingLimits, quotas } = this.host.options
     const { clientIp, tenantId } = this.registration
-    if (asideLimits.refusal(clientIp) !== undefined) return false
-    const endForTenant = quotas.setTunnelAside(tenantId)
-    if (endForTenant === undefined) return false
-    this.uncount()
+    if (drainingLimits.refusal(clientIp) !== undefined) return false
+    const releaseTenantDraining = quotas.addDrainingTunnel(tenantId)
+    if (releaseTenantDraining === undefined) return false
+    this.releaseNodeSlot()
     this.release()
-    const endForNode = asideLimits.opened(clientIp)
-    this.uncount = () => {
-      endForTenant()
-      endForNode()
+    const releaseNodeDraining = drainingLimits.opened(clientIp)
+    this.releaseNodeSlot = () => {
+      releaseTenantDraining()
+      releaseNodeDraining()
     }
-    this.isAside = true
+    this.isDraining = true
     return true
   }
 }

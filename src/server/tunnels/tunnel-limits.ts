@@ -11,8 +11,8 @@ export interface TunnelLimitsOptions {
 }
 
 /** Listeners of every version retry after these two statuses. */
-const FULL: UpstreamError = { status: 503, error: 'too many tunnels on this node' }
-const GREEDY: UpstreamError = { status: 429, error: 'too many tunnels from this address' }
+const NODE_FULL: UpstreamError = { status: 503, error: 'too many tunnels on this node' }
+const ADDRESS_FULL: UpstreamError = { status: 429, error: 'too many tunnels from this address' }
 
 /** Limits a node's tunnels, in total and per address. */
 export class TunnelLimits {
@@ -29,13 +29,13 @@ export class TunnelLimits {
     const { maxTunnels, maxTunnelsPerAddress, exceeded } = this.options
     if (maxTunnels > 0 && this.count >= maxTunnels) {
       exceeded('max_tunnels', address)
-      return FULL
+      return NODE_FULL
     }
-    const own = this.countByAddress.get(address) ?? 0
-    if (maxTunnelsPerAddress === 0 || own < maxTunnelsPerAddress) return undefined
+    const addressCount = this.countByAddress.get(address) ?? 0
+    if (maxTunnelsPerAddress === 0 || addressCount < maxTunnelsPerAddress) return undefined
     if (this.options.isExempt(address)) return undefined
     exceeded('max_tunnels_per_address', address)
-    return GREEDY
+    return ADDRESS_FULL
   }
 
   /** Counts a new tunnel. Returns a function that must be called once when it closes. */
@@ -47,8 +47,8 @@ export class TunnelLimits {
 
   private closed(address: string): void {
     this.count -= 1
-    const own = (this.countByAddress.get(address) ?? 0) - 1
-    if (own > 0) this.countByAddress.set(address, own)
+    const addressCount = (this.countByAddress.get(address) ?? 0) - 1
+    if (addressCount > 0) this.countByAddress.set(address, addressCount)
     else this.countByAddress.delete(address)
   }
 }

@@ -1,10 +1,6 @@
-import type { HeldBudget } from '../../std/held-budget.ts'
-import {
-  DEFAULT_SESSION_CONFIG,
-  WATCHFUL_KEEP_ALIVE,
-  type SessionConfig,
-} from '../../yamux/config.ts'
-import { Strain } from '../../yamux/strain.ts'
+import type { ReceiveBudget } from '../../std/receive-budget.ts'
+import { DEFAULT_SESSION_CONFIG, FAST_KEEP_ALIVE, type SessionConfig } from '../../yamux/config.ts'
+import { OverloadDetector } from '../../yamux/overload-detector.ts'
 import type { UpstreamLimits } from './settings.ts'
 
 /**
@@ -12,16 +8,16 @@ import type { UpstreamLimits } from './settings.ts'
  * (`foreign`).
  */
 export interface TunnelSessionConfig {
-  readonly own: SessionConfig
+  readonly native: SessionConfig
   readonly foreign: SessionConfig
 }
 
 /** How often the node measures each tunnel's RTT. */
 const RTT_INTERVAL_MS = 30_000
 
-export function tunnelSessionConfig(
+export function buildTunnelSessionConfig(
   limits: UpstreamLimits,
-  budget: HeldBudget,
+  budget: ReceiveBudget,
   windowBytesMax: number,
 ): TunnelSessionConfig {
   const foreign = {
@@ -37,6 +33,10 @@ export function tunnelSessionConfig(
     peerHalfCloses: false,
     rttIntervalMs: RTT_INTERVAL_MS,
   } as const
-  const own = { ...WATCHFUL_KEEP_ALIVE.server, peerHalfCloses: true, strain: new Strain() }
-  return { own: { ...foreign, ...own }, foreign }
+  const native = {
+    ...FAST_KEEP_ALIVE.server,
+    peerHalfCloses: true,
+    overload: new OverloadDetector(),
+  }
+  return { native: { ...foreign, ...native }, foreign }
 }

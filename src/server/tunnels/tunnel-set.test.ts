@@ -65,7 +65,7 @@ class World {
   /** Resolves once all tunnels have closed. */
   async stop(options: DrainOptions): Promise<void> {
     this.set.redial({ reason: 'stops', ...options })
-    await this.set.untilEmpty()
+    await this.set.waitUntilEmpty()
   }
 
   addMany(count: number, options: FakeTunnelOptions = {}): FakeTunnel[] {
@@ -329,7 +329,7 @@ test('TunnelSet: a node drain asks listeners one at a time, and stay cancels the
 test('TunnelSet: notifies the other workers of listeners that may move to them', () => {
   const world = new World()
   const asked = vi.fn<(listeners: unknown) => void>()
-  world.set.onAsked(asked)
+  world.set.watchRedials(asked)
   world.add(LISTENER)
   world.set.redial({ reason: 'stops-soon', ...drainOptions() })
   expect(asked).not.toHaveBeenCalled()

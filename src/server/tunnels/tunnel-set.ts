@@ -1,7 +1,7 @@
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Counter } from '../../metrics/counter.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
-import { ExpectedListeners, type ListenerName } from './expected-listeners.ts'
+import { ExpectedListeners, type ListenerRef } from './expected-listeners.ts'
 import type { Tunnel } from './tunnel.ts'
 
 /**
@@ -11,7 +11,7 @@ import type { Tunnel } from './tunnel.ts'
 const JUST_OPENED_MS = 2_000
 
 /** The interval between asking two listeners to leave, which gives 200 per second. */
-const DRAIN_NOTICE_MS = 5
+const DRAIN_INTERVAL_MS = 5
 
 /**
  * All listeners are asked within this time, however many there are, because containers are killed
@@ -27,10 +27,10 @@ const LAST_CALL_MS = 5_000
  * This long before the deadline, tunnels are closed even with requests in flight, so that their
  * listeners dial another node.
  */
-const END_MS = 1_000
+const FORCE_CLOSE_MS = 1_000
 
 /** The drain parameters for listeners that are moved while the node keeps running. */
-const SHED = {
+const REBALANCE_NOTICE = {
   hasOthers: true,
   isServedElsewhere: () => false,
   lastCallMs: 60_000,
@@ -100,15 +100,15 @@ export class TunnelSet {
   private readonly moved = new Set<Tunnel>()
   /** Listeners that this node's other workers have asked to reconnect. */
   readonly expected = new ExpectedListeners()
-  private readonly sentAway: Counter
-  private emptied: (() => void) | undefined
+  private readonly rebalancedCounter: Counter
+  private onEmpty: (() => void) | undefined
   private readonly stopDrainNotices: (() => void)[] = []
   private stopRedials = (): void => {}
-  private stopVacating = (): void => {}
-  private asked: (listeners: readonly ListenerName[]) => void = () => {}
+  private cancelNodeDrain = (): void => {}
+  private onRedialRequested: (listeners: readonly ListenerRef[]) => void = () => {}
 
   constructor(metrics: Metrics) {
-    this.sentAway = metrics.counter(
+    this.rebalancedCounter = metrics.counter(
       'piko_upstreams_rebalanced_total',
       'Upstreams that were asked to move to a less loaded node.',
     )
@@ -143,25 +143,25 @@ export class TunnelSet {
     const siblings = this.byListener.get(tunnel.agent.listenerId)
     siblings?.delete(tunnel)
     if (siblings?.size === 0) this.byListener.delete(tunnel.agent.listenerId)
-    if (this.tunnels.size === 0) this.emptied?.()
+    if (this.tunnels.size === 0) this.onEmpty?.()
   }
 
   /**
    * Asks listeners to reconnect. Unless the node is stopping, in-flight requests have no deadline.
    */
-  redial(why: RedialReason): void {
-    switch (why.reason) {
+  redial(request: RedialReason): void {
+    switch (request.reason) {
       case 'node-has-too-many':
-        return this.rebalance(draw(this.staying, why.count))
+        return this.rebalance(pickRandom(this.staying, request.count))
       case 'worker-has-too-many': {
-        const tunnels = draw(this.staying, why.count)
-        this.asked(tunnels.map(nameOf))
+        const tunnels = pickRandom(this.staying, request.count)
+        this.onRedialRequested(tunnels.map(toListenerRef))
         return this.rebalance(tunnels)
       }
       case 'peer-seeks':
-        return this.rebalance(drawAbsentFirst(this.staying, why.count, new Set(why.there)))
+        return this.rebalance(pickAbsentFirst(this.staying, request.count, new Set(request.there)))
       case 'node-drains':
-        this.stopVacating = this.shedOneByOne(this.staying)
+        this.cancelNodeDrain = this.shedOneByOne(this.staying)
         return
       case 'peer-joined':
         // Tunnels stay in the set until they close, because another node may join before all have
@@ -170,60 +170,61 @@ export class TunnelSet {
         this.stopRedials = this.shedOneByOne([...this.soleTunnels])
         return
       case 'token-expires':
-        this.renewing.add(why.tunnel)
-        this.asked([nameOf(why.tunnel)])
-        return why.tunnel.renew()
+        this.renewing.add(request.tunnel)
+        this.onRedialRequested([toListenerRef(request.tunnel)])
+        return request.tunnel.renew()
       case 'operator-asks':
       case 'has-notice':
       case 'lost-its-place':
-        return why.tunnel.drain(SHED)
+        return request.tunnel.drain(REBALANCE_NOTICE)
       case 'stops-soon': {
-        if (why.toWorkers === true) this.asked(Array.from(this.tunnels, nameOf))
+        if (request.toWorkers === true)
+          this.onRedialRequested(Array.from(this.tunnels, toListenerRef))
         const moving = [...this.tunnels].filter(({ movesFirst }) => movesFirst)
         for (const tunnel of moving) this.moved.add(tunnel)
-        return this.sendAway(moving, why, MOVE_WITHIN_MS)
+        return this.sendAway(moving, request, MOVE_WITHIN_MS)
       }
       case 'stops': {
-        const others = [...this.tunnels].filter((tunnel) => !this.moved.has(tunnel))
-        return this.sendAway(others, why, Number.POSITIVE_INFINITY)
+        const remaining = [...this.tunnels].filter((tunnel) => !this.moved.has(tunnel))
+        return this.sendAway(remaining, request, Number.POSITIVE_INFINITY)
       }
     }
   }
 
   /** Cancels `node-drains` for the listeners that have not been asked yet. */
   stay(): void {
-    this.stopVacating()
+    this.cancelNodeDrain()
   }
 
   /** Resolves once all tunnels have closed. */
-  async untilEmpty(): Promise<void> {
-    if (this.tunnels.size > 0) await new Promise<void>((resolve) => (this.emptied = resolve))
+  async waitUntilEmpty(): Promise<void> {
+    if (this.tunnels.size > 0) await new Promise<void>((resolve) => (this.onEmpty = resolve))
   }
 
   /** Sets the callback for listeners that are asked to reconnect and may return to this node. */
-  onAsked(asked: (listeners: readonly ListenerName[]) => void): void {
-    this.asked = asked
+  watchRedials(onRedialRequested: (listeners: readonly ListenerRef[]) => void): void {
+    this.onRedialRequested = onRedialRequested
   }
 
   /** Whether the listener was asked to reconnect and may return to this node. */
-  isRenewing(listener: ListenerName): boolean {
+  isRenewing(listener: ListenerRef): boolean {
     if (this.expected.has(listener, performance.now())) return true
     const { routeKey, listenerId } = listener
-    for (const { routeKey: renewed, agent } of this.renewing) {
-      if (renewed === routeKey && agent.listenerId === listenerId) return true
+    for (const { routeKey: renewingKey, agent } of this.renewing) {
+      if (renewingKey === routeKey && agent.listenerId === listenerId) return true
     }
     return false
   }
 
   /** Whether the listener has just opened a tunnel that it has not been asked to leave. */
-  hasJustOpened(listener: ListenerName): boolean {
+  hasJustOpened(listener: ListenerRef): boolean {
     return this.hasStaying(listener, performance.now() - JUST_OPENED_MS)
   }
 
   /**
    * Whether the listener has a tunnel, opened after `sinceMs`, that it has not been asked to leave.
    */
-  hasStaying({ routeKey, listenerId }: ListenerName, sinceMs = Number.NEGATIVE_INFINITY): boolean {
+  hasStaying({ routeKey, listenerId }: ListenerRef, sinceMs = Number.NEGATIVE_INFINITY): boolean {
     for (const tunnel of this.byListener.get(listenerId) ?? []) {
       const isStaying = tunnel.isStaying && !this.renewing.has(tunnel)
       if (isStaying && tunnel.routeKey === routeKey && tunnel.openedMs > sinceMs) return true
@@ -265,16 +266,16 @@ export class TunnelSet {
   }
 
   private rebalance(tunnels: readonly Tunnel[]): void {
-    for (const tunnel of tunnels) tunnel.drain(SHED)
-    this.sentAway.inc(tunnels.length)
+    for (const tunnel of tunnels) tunnel.drain(REBALANCE_NOTICE)
+    this.rebalancedCounter.inc(tunnels.length)
   }
 
   /** Drains the tunnels one at a time. Returns a function that cancels the rest. */
   private shedOneByOne(tunnels: readonly Tunnel[]): () => void {
     return stagger(tunnels, {
-      withinMs: tunnels.length * DRAIN_NOTICE_MS,
+      withinMs: tunnels.length * DRAIN_INTERVAL_MS,
       visit: (tunnel) => {
-        if (this.tunnels.has(tunnel) && tunnel.isStaying) tunnel.drain(SHED)
+        if (this.tunnels.has(tunnel) && tunnel.isStaying) tunnel.drain(REBALANCE_NOTICE)
       },
     })
   }
@@ -286,14 +287,16 @@ export class TunnelSet {
   private sendAway(
     tunnels: readonly Tunnel[],
     { hasOthers, isServedElsewhere, withinMs }: DrainOptions,
-    mostMs: number,
+    spreadMaxMs: number,
   ): void {
     if (tunnels.length === 0) return
     const nowMs = performance.now()
     const lastCallAtMs = nowMs + Math.max(withinMs / 2, withinMs - LAST_CALL_MS)
-    const endAtMs = nowMs + Math.max(withinMs * 0.75, withinMs - END_MS)
+    const endAtMs = nowMs + Math.max(withinMs * 0.75, withinMs - FORCE_CLOSE_MS)
     const stop = stagger(tunnels, {
-      withinMs: hasOthers ? Math.min(tunnels.length * DRAIN_NOTICE_MS, withinMs / 4, mostMs) : 0,
+      withinMs: hasOthers
+        ? Math.min(tunnels.length * DRAIN_INTERVAL_MS, withinMs / 4, spreadMaxMs)
+        : 0,
       visit: (tunnel) => {
         if (!this.tunnels.has(tunnel)) return
         tunnel.drain({
@@ -312,21 +315,25 @@ export class TunnelSet {
  * Randomly picks listeners that move first. Those whose endpoints are in `peerEndpoints` come last,
  * since they may already have a tunnel to that node.
  */
-function drawAbsentFirst(tunnels: Tunnel[], count: number, there: ReadonlySet<RouteKey>): Tunnel[] {
+function pickAbsentFirst(
+  tunnels: Tunnel[],
+  count: number,
+  peerEndpoints: ReadonlySet<RouteKey>,
+): Tunnel[] {
   const movable = tunnels.filter(({ movesFirst }) => movesFirst)
-  const absent = movable.filter(({ routeKey }) => !there.has(routeKey))
-  const present = movable.filter(({ routeKey }) => there.has(routeKey))
-  const first = draw(absent, count)
-  return [...first, ...draw(present, count - first.length)]
+  const absent = movable.filter(({ routeKey }) => !peerEndpoints.has(routeKey))
+  const present = movable.filter(({ routeKey }) => peerEndpoints.has(routeKey))
+  const first = pickRandom(absent, count)
+  return [...first, ...pickRandom(present, count - first.length)]
 }
 
 /** Removes up to `count` random entries from `tunnels` and returns them. */
-function draw(tunnels: Tunnel[], count: number): Tunnel[] {
-  const drawOne = (): Tunnel[] => tunnels.splice(Math.floor(Math.random() * tunnels.length), 1)
-  return Array.from({ length: Math.min(count, tunnels.length) }, drawOne).flat()
+function pickRandom(tunnels: Tunnel[], count: number): Tunnel[] {
+  const pickOne = (): Tunnel[] => tunnels.splice(Math.floor(Math.random() * tunnels.length), 1)
+  return Array.from({ length: Math.min(count, tunnels.length) }, pickOne).flat()
 }
 
-function nameOf({ routeKey, agent }: Tunnel): ListenerName {
+function toListenerRef({ routeKey, agent }: Tunnel): ListenerRef {
   return { routeKey, listenerId: agent.listenerId }
 }
 
@@ -349,9 +356,9 @@ function stagger<Item>(
     for (const item of items) visit(item)
     return () => {}
   }
-  const shareMs = withinMs / items.length
+  const slotMs = withinMs / items.length
   const timers = items.map((item, index) =>
-    setTimeout(() => visit(item), (index + Math.random()) * shareMs),
+    setTimeout(() => visit(item), (index + Math.random()) * slotMs),
   )
   return () => {
     for (const timer of timers) clearTimeout(timer)

@@ -5,17 +5,17 @@ import {
   type RenewalAnswer,
 } from '../../protocol/token-renewal.ts'
 import type { Grant } from '../../auth/grant.ts'
-import { whenKnown } from '../../auth/port-gate.ts'
+import { whenResolved } from '../../auth/port-gate.ts'
 import { ShortMessage } from '../../mux/short-message.ts'
 import type { Stream } from '../../yamux/session.ts'
-import { renewInMs, TokenExpiry, type TokenTerm } from './token-expiry.ts'
+import { renewInMs, TokenExpiry, type TokenSchedule } from './token-expiry.ts'
 import type { UpstreamError } from './upstream-errors.ts'
 
 /** The timeout for receiving a renewed token. */
-const SEND_MS = 30_000
+const RECEIVE_TIMEOUT_MS = 30_000
 
 /** A token that has passed the handshake's checks. */
-export interface AdmittedToken extends TokenTerm {
+export interface AdmittedToken extends TokenSchedule {
   /** The token's permissions. Undefined if there is no token. */
   readonly grant: Grant | undefined
 }
@@ -52,14 +52,14 @@ export class TunnelToken {
   private expiry: TokenExpiry
   private state: 'ready' | 'busy' | 'over'
   /** True if the token is about to expire and the listener has not yet been asked to reconnect. */
-  private isDue = false
+  private isExpiryDue = false
   private answeredMs = Number.NEGATIVE_INFINITY
   private deadline: NodeJS.Timeout | undefined
 
-  constructor(term: TokenTerm, isRenewable: boolean, handler: TunnelTokenHandler) {
+  constructor(schedule: TokenSchedule, isRenewable: boolean, handler: TunnelTokenHandler) {
     this.handler = handler
     this.state = isRenewable ? 'ready' : 'over'
-    this.expiry = this.watch(term)
+    this.expiry = this.watch(schedule)
   }
 
   /** Handles a renewal stream that the listener has opened. */
@@ -71,22 +71,25 @@ export class TunnelToken {
       return this.handler.violated()
     }
     this.state = 'busy'
-    this.deadline = setTimeout(() => this.refuse(stream, 'the token did not arrive'), SEND_MS)
+    this.deadline = setTimeout(
+      () => this.refuse(stream, 'the token did not arrive'),
+      RECEIVE_TIMEOUT_MS,
+    )
     stream.attach(new ShortMessage(stream, RENEWAL_BYTES_MAX, (text) => this.read(stream, text)))
   }
 
   /** Call when the tunnel has closed. */
   stop(): void {
     this.state = 'over'
-    this.isDue = false
+    this.isExpiryDue = false
     this.expiry.stop()
     clearTimeout(this.deadline)
   }
 
-  private watch(term: TokenTerm): TokenExpiry {
-    return new TokenExpiry(term, {
+  private watch(schedule: TokenSchedule): TokenExpiry {
+    return new TokenExpiry(schedule, {
       expiring: () => {
-        this.isDue = true
+        this.isExpiryDue = true
         if (this.state === 'over') this.endRenewals()
       },
       expired: () => {
@@ -100,23 +103,23 @@ export class TunnelToken {
     clearTimeout(this.deadline)
     if (authorization === undefined)
       return this.refuse(stream, 'the token is incomplete or too long')
-    if (authorization === '') return this.conclude(stream, undefined)
-    void whenKnown(this.handler.check(authorization), (token) =>
-      'error' in token ? this.refuse(stream, token.error) : this.conclude(stream, token),
+    if (authorization === '') return this.completeRenewal(stream, undefined)
+    void whenResolved(this.handler.check(authorization), (token) =>
+      'error' in token ? this.refuse(stream, token.error) : this.completeRenewal(stream, token),
     )
   }
 
-  private conclude(stream: Stream, token: AdmittedToken | undefined): void {
+  private completeRenewal(stream: Stream, token: AdmittedToken | undefined): void {
     // The old token has expired in the meantime, or the tunnel has closed.
     if (this.state !== 'busy') return stream.reset()
     if (token !== undefined) {
       this.expiry.stop()
-      this.isDue = false
+      this.isExpiryDue = false
       this.expiry = this.watch(token)
       this.handler.renewed(token)
     }
     this.state = 'ready'
-    this.answer(stream, { renewInMs: renewInMs(this.expiry.term) })
+    this.answer(stream, { renewInMs: renewInMs(this.expiry.schedule) })
   }
 
   private refuse(stream: Stream, error: string): void {
@@ -138,8 +141,8 @@ export class TunnelToken {
    */
   private endRenewals(): void {
     this.state = 'over'
-    if (!this.isDue) return
-    this.isDue = false
+    if (!this.isExpiryDue) return
+    this.isExpiryDue = false
     this.handler.expiring()
   }
 }

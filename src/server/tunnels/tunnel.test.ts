@@ -6,7 +6,7 @@ import { Counter } from '../../metrics/counter.ts'
 import { MuxShared } from '../../mux/mux-connection.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import type { UpstreamLimits } from './settings.ts'
-import { tunnelSessionConfig } from './tunnel-session-config.ts'
+import { buildTunnelSessionConfig } from './tunnel-session-config.ts'
 import { Tunnel, type DrainNotice, type TunnelHandler } from './tunnel.ts'
 
 beforeEach(() => void vi.useFakeTimers())
@@ -54,7 +54,7 @@ class TunnelPair {
       agent,
       requests: this.requests,
       movesFirst,
-      config: tunnelSessionConfig(LIMITS, { hold: () => true, grow: () => true }, 262_144),
+      config: buildTunnelSessionConfig(LIMITS, { hold: () => true, grow: () => true }, 262_144),
       acceptsStreams: false,
       tokenExpiresAtMs: Number.POSITIVE_INFINITY,
       tenantId: '',

@@ -19,7 +19,7 @@ import type { TunnelSessionConfig } from './tunnel-session-config.ts'
  * How long a listener may take to open a tunnel to another node. Generous, because many may move at
  * once.
  */
-const MOVE_MS = 15_000
+const MOVE_TIMEOUT_MS = 15_000
 
 const ID_BYTES = 8
 
@@ -98,7 +98,7 @@ export interface TunnelOptions {
 }
 
 /** A tunnel's statistics so far. Timestamps are Unix times in ms. */
-export interface TunnelRecord {
+export interface TunnelStats {
   readonly connectedAtMs: number
   /** Undefined before the first request. */
   readonly lastRequestAtMs: number | undefined
@@ -136,7 +136,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   private wasAskedToLeave = false
   /** True once the tunnel is no longer an upstream and is only finishing its requests. */
   hasLeft = false
-  private stopWaiting: (() => void) | undefined
+  private cancelTimers: (() => void) | undefined
   private readonly goneWatchers = new Set<() => void>()
   private requestCount = 0
   private declinedCount = 0
@@ -156,13 +156,13 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     this.grant = options.grant
     this.handler = handler
     this.requests = requests
-    const isKept = options.agent.features.has('outlasts-outages')
+    const survivesOutages = options.agent.features.has('outlasts-outages')
     this.conn = new MuxConnection(transport, this, {
       runtime,
       config: {
-        ...(movesFirst ? config.own : config.foreign),
+        ...(movesFirst ? config.native : config.foreign),
         acceptStreams: options.acceptsStreams,
-        outageTimeoutMs: isKept ? options.outageTimeoutMs : 0,
+        outageTimeoutMs: survivesOutages ? options.outageTimeoutMs : 0,
         peerReadsEnded: options.agent.features.has('ends-in-order'),
         peerReadsReasons: options.agent.features.has('failure-reasons'),
         peerReadsResetCodes: options.agent.features.has('reset-codes'),
@@ -215,7 +215,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     return stream
   }
 
-  record(): TunnelRecord {
+  stats(): TunnelStats {
     const { conn, openedMs, lastRequestMs } = this
     return {
       connectedAtMs: performance.timeOrigin + openedMs,
@@ -229,9 +229,9 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     }
   }
 
-  watchGone(gone: () => void): () => void {
-    this.goneWatchers.add(gone)
-    return () => this.goneWatchers.delete(gone)
+  watchGone(onGone: () => void): () => void {
+    this.goneWatchers.add(onGone)
+    return () => this.goneWatchers.delete(onGone)
   }
 
   /** Whether the listener was asked to move to another node. */
@@ -246,7 +246,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
 
   /** When the listener last sent data, as a `performance.now()` timestamp. */
   get heardMs(): number {
-    return this.conn.session.heardMs
+    return this.conn.session.lastReceivedMs
   }
 
   /** Whether the tunnel is an active upstream that has not been asked to move. */
@@ -267,24 +267,24 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   drain({ hasOthers, isServedElsewhere, lastCallMs, endMs }: DrainNotice): void {
     if (this.isSilent) return this.end()
     this.wasAskedToLeave = true
-    this.stopWaiting?.()
-    if (!hasOthers) return this.endWhenIdle()
+    this.cancelTimers?.()
+    if (!hasOthers) return this.leaveAndEndWhenIdle()
     const timers = [
       setTimeout(() => {
-        if (isServedElsewhere()) this.endWhenIdle()
+        if (isServedElsewhere()) this.leaveAndEndWhenIdle()
       }, lastCallMs),
-      ...(this.movesFirst ? [setTimeout(() => this.endAtPause(), MOVE_MS)] : []),
+      ...(this.movesFirst ? [setTimeout(() => this.endAtNextIdle(), MOVE_TIMEOUT_MS)] : []),
       // A listener that moves first has either moved by then or is unable to.
       ...(this.movesFirst || endMs === Number.POSITIVE_INFINITY
         ? []
         : [setTimeout(() => this.endUnlessLeft(), endMs)]),
     ]
-    this.stopWaiting = () => {
+    this.cancelTimers = () => {
       for (const timer of timers) clearTimeout(timer)
     }
     if (this.movesFirst) this.conn.goAway()
-    else if (isServedElsewhere()) this.endWhenIdle()
-    else this.endAtPause()
+    else if (isServedElsewhere()) this.leaveAndEndWhenIdle()
+    else this.endAtNextIdle()
   }
 
   /**
@@ -300,10 +300,10 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
    * Handles token expiry: accepts no more requests, and gives those in flight `graceMs` to finish.
    */
   expire(graceMs: number): void {
-    this.stopWaiting?.()
-    const patience = setTimeout(() => this.end(), graceMs)
-    this.stopWaiting = () => clearTimeout(patience)
-    this.endWhenIdle()
+    this.cancelTimers?.()
+    const graceTimer = setTimeout(() => this.end(), graceMs)
+    this.cancelTimers = () => clearTimeout(graceTimer)
+    this.leaveAndEndWhenIdle()
   }
 
   /**
@@ -341,7 +341,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
    * The listener has another tunnel or is shutting down. In-flight requests are allowed to finish.
    */
   peerGoAway(): void {
-    this.endWhenIdle()
+    this.leaveAndEndWhenIdle()
   }
 
   gaveUp(error: YamuxError): void {
@@ -349,13 +349,13 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   }
 
   closed(error: YamuxError): void {
-    this.stopWaiting?.()
+    this.cancelTimers?.()
     this.handler.closed(error)
-    for (const gone of this.goneWatchers) gone()
+    for (const onGone of this.goneWatchers) onGone()
   }
 
   /** Keeps accepting requests, and closes the tunnel as soon as none is in flight. */
-  private endAtPause(): void {
+  private endAtNextIdle(): void {
     this.conn.whenIdle(() => this.end())
   }
 
@@ -367,7 +367,7 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   }
 
   /** Stops accepting requests, and closes the tunnel once those in flight have finished. */
-  private endWhenIdle(): void {
+  private leaveAndEndWhenIdle(): void {
     if (!this.hasLeft) {
       this.hasLeft = true
       this.handler.leaving()

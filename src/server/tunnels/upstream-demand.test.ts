@@ -6,32 +6,32 @@ const NEVER = Number.NEGATIVE_INFINITY
 test('UpstreamDemand: stays active while a listener is stuck and upstreams keep arriving', () => {
   const listeners = { hasStuckListener: false, movedHereMs: NEVER }
   const search = new UpstreamDemand(listeners)
-  expect(search.isOn(0, () => true)).toBe(false)
+  expect(search.isActive(0, () => true)).toBe(false)
   listeners.hasStuckListener = true
-  expect(search.isOn(1_000, () => true)).toBe(true)
+  expect(search.isActive(1_000, () => true)).toBe(true)
   listeners.movedHereMs = 5_000
-  expect(search.isOn(11_000, () => true)).toBe(true)
+  expect(search.isActive(11_000, () => true)).toBe(true)
   listeners.hasStuckListener = false
-  expect(search.isOn(12_000, () => true)).toBe(false)
+  expect(search.isActive(12_000, () => true)).toBe(false)
 })
 
 test('UpstreamDemand: backs off for ten minutes if no upstream arrives', () => {
   const search = new UpstreamDemand({ hasStuckListener: true, movedHereMs: NEVER })
-  expect([0, 6_000, 6_001, 600_000].map((nowMs) => search.isOn(nowMs, () => true))).toEqual([
+  expect([0, 6_000, 6_001, 600_000].map((nowMs) => search.isActive(nowMs, () => true))).toEqual([
     true,
     true,
     false,
     false,
   ])
-  expect(search.isOn(606_001, () => true)).toBe(true)
+  expect(search.isActive(606_001, () => true)).toBe(true)
 })
 
 test('UpstreamDemand: does not back off for a period in which no peer could help', () => {
   const search = new UpstreamDemand({ hasStuckListener: true, movedHereMs: NEVER })
-  expect([0, 5_000, 10_000].map((nowMs) => search.isOn(nowMs, () => false))).toEqual([
+  expect([0, 5_000, 10_000].map((nowMs) => search.isActive(nowMs, () => false))).toEqual([
     false,
     false,
     false,
   ])
-  expect(search.isOn(11_000, () => true)).toBe(true)
+  expect(search.isActive(11_000, () => true)).toBe(true)
 })

@@ -1,11 +1,11 @@
 /** Enough time for peers to learn of the request and for their first upstreams to move. */
-const HELPS_WITHIN_MS = 6_000
+const PROGRESS_TIMEOUT_MS = 6_000
 
 /**
  * The cooldown after a request that did not help, so that other nodes' upstreams are not moved
  * needlessly.
  */
-const REST_MS = 600_000
+const COOLDOWN_MS = 600_000
 
 /** What a node has observed about the listeners that dialled it. */
 export interface DialledListeners {
@@ -31,7 +31,7 @@ export interface DialledListeners {
 export class UpstreamDemand {
   private readonly listeners: DialledListeners
   private sinceMs: number | undefined
-  private restsUntilMs = Number.NEGATIVE_INFINITY
+  private cooldownUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(listeners: DialledListeners) {
     this.listeners = listeners
@@ -41,15 +41,15 @@ export class UpstreamDemand {
    * Whether peers should send upstreams now. Polled about once a second. `canReceive` reports
    * whether this node has the fewest upstreams and some peer has more.
    */
-  isOn(nowMs: number, canGetSome: () => boolean): boolean {
+  isActive(nowMs: number, canReceive: () => boolean): boolean {
     const { hasStuckListener, movedHereMs } = this.listeners
-    if (!hasStuckListener || nowMs < this.restsUntilMs || !canGetSome()) {
+    if (!hasStuckListener || nowMs < this.cooldownUntilMs || !canReceive()) {
       this.sinceMs = undefined
       return false
     }
     this.sinceMs ??= nowMs
-    if (nowMs - Math.max(this.sinceMs, movedHereMs) <= HELPS_WITHIN_MS) return true
-    this.restsUntilMs = nowMs + REST_MS
+    if (nowMs - Math.max(this.sinceMs, movedHereMs) <= PROGRESS_TIMEOUT_MS) return true
+    this.cooldownUntilMs = nowMs + COOLDOWN_MS
     return false
   }
 }

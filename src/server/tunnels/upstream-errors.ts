@@ -1,4 +1,4 @@
-import type { ReplyFields } from '../../net/http/local-reply.ts'
+import type { ReplyHeaders } from '../../net/http/local-reply.ts'
 
 /**
  * A handshake rejection: the response status and its JSON `error`. An empty `error` means no body.
@@ -7,5 +7,5 @@ export interface UpstreamError {
   readonly status: number
   readonly error: string
   /** Additional response headers. */
-  readonly fields?: ReplyFields
+  readonly headers?: ReplyHeaders
 }

@@ -7,7 +7,7 @@ import { PortGate } from '../../auth/port-gate.ts'
 import { asRouteKey } from '../../cluster/route-key.ts'
 import { LogWatch } from '../../../test/support/log-watch.ts'
 import { Metrics } from '../../metrics/metrics.ts'
-import { TurnShare } from '../../net/loop/turn-share.ts'
+import { LoopQuota } from '../../net/loop/loop-quota.ts'
 import { MuxConnection, MuxShared } from '../../mux/mux-connection.ts'
 import { HostNames } from '../../net/http/host-names.ts'
 import { OriginCheck } from '../../net/http/origin-check.ts'
@@ -54,7 +54,7 @@ const SILENT = { data() {}, end() {}, drain() {}, reset() {} }
 class World {
   readonly metrics = new Metrics()
   readonly logger = new LogWatch()
-  readonly registry = EndpointRegistry.measured(this.metrics)
+  readonly registry = EndpointRegistry.withMetrics(this.metrics)
   /** The streams that listeners have accepted. */
   readonly taken: Stream[] = []
   readonly events: NewEvent[] = []
@@ -76,12 +76,12 @@ class World {
       registry,
       runtime: new MuxShared(),
       gate,
-      policies: { listenerRefusal: () => undefined },
+      policies: { checkListener: () => undefined },
       origins: new OriginCheck({
         allowed: [],
         setting: 'upstream.allowed_origins',
         hosts: new HostNames([], []),
-        refused: () => {},
+        onRejected: () => {},
       }),
       quotas: new TenantQuotas([], () => {}),
       tenants: new TenantDirectory([]),
@@ -102,7 +102,7 @@ class World {
       tenantHosts: new Map(),
       publicUrls: new PublicUrls({ publicUrl: '', tenants: new Map() }),
       uncertified: () => [],
-      passesTls: false,
+      isPassthroughEnabled: false,
       emit: (event) => this.events.push(event),
       usage: { tunnelOpened: () => () => {} },
       logger,
@@ -128,17 +128,17 @@ class World {
     return {
       lastUsedMs: 0,
       attach: () => {},
-      shareOf: () => new TurnShare(),
+      getQuota: () => new LoopQuota(),
       ban: () => {},
-      banRefusal: () => undefined,
+      checkBan: () => undefined,
       isExempt: () => false,
       bans: () => [],
       configure: () => {},
       unban: () => false,
       flooded: () => {},
-      sentMalformed: () => false,
-      cutsOff: () => false,
-      untilEmpty: async () => {},
+      recordMalformedHead: () => false,
+      closeIfBadTokenFlood: () => false,
+      waitUntilEmpty: async () => {},
       close: () => {},
     }
   }
@@ -305,8 +305,8 @@ test('UpstreamPort: opens no tunnel for a dial that was abandoned before the nod
 
 test('UpstreamPort: an overloaded node sheds additional tunnels, but not first tunnels or moves', async () => {
   const world = await World.open()
-  vi.spyOn(world.shedding, 'isOn').mockReturnValue(true)
-  const counted = vi.spyOn(world.shedding, 'firstDialled')
+  vi.spyOn(world.shedding, 'isShedding').mockReturnValue(true)
+  const counted = vi.spyOn(world.shedding, 'recordFirstDial')
   for (const field of ['x-piko-avoid: n2', 'x-piko-holds: 1']) {
     const response = await world.response(`${DIAL}${field}\r\n\r\n`)
     expect(response).toMatch(/^HTTP\/1.1 503 .*\r\nRetry-After: 2\r\n/s)

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import type { AgentAnnouncement } from '../../protocol/agent-announcement.ts'
-import { PROBE_FIELD, RENEW_IN_FIELD, TENANT_FIELD } from '../../protocol/header-fields.ts'
-import { whenKnown, type PortGate } from '../../auth/port-gate.ts'
+import { PROBE_HEADER, RENEW_IN_HEADER, TENANT_HEADER } from '../../protocol/piko-headers.ts'
+import { whenResolved, type PortGate } from '../../auth/port-gate.ts'
 import type { Logger } from '../../log/logger.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 import { type MuxShared, MuxConnection } from '../../mux/mux-connection.ts'
@@ -18,7 +18,7 @@ import { isDownloadPath, isEnrollmentPath } from '../../net/http/port-routes.ts'
 import { moveConnection } from '../../net/socket/moved-connection.ts'
 import { peerAddress } from '../../net/socket/peer-address.ts'
 import { formatDuration } from '../../std/duration.ts'
-import type { HeldBudget } from '../../std/held-budget.ts'
+import type { ReceiveBudget } from '../../std/receive-budget.ts'
 import type { HostPort } from '../../std/host-port.ts'
 import { RepeatFilter } from '../../std/repeat-filter.ts'
 import { acceptWebSocket } from '../../websocket/accept.ts'
@@ -29,17 +29,17 @@ import type { CertifiedListener, UncertifiedHost } from '../certificates/port-tl
 import type { NewEvent } from '../events/event.ts'
 import type { ExceededLimits } from '../limits/exceeded-limits.ts'
 import type { PortGuard } from '../limits/port-guard.ts'
-import { type Client, speaksTls, type TrustedProxies } from '../access/client-address.ts'
+import { type Client, clientUsesTls, type TrustedProxies } from '../access/client-address.ts'
 import type { EndpointPolicies } from '../access/endpoint-policy.ts'
 import type { TenantQuotas } from '../tenants/quotas.ts'
 import type { TenantDirectory } from '../tenants/tenant-directory.ts'
 import type { EndpointRegistry } from '../upstreams/registry.ts'
-import { AgentAnnouncements, noticeTo } from './agent-announcements.ts'
+import { AgentAnnouncements, buildNoticeHeader } from './agent-announcements.ts'
 import type { ClaimedHosts } from './claimed-hosts.ts'
-import { DialShedding, SHED } from './dial-shedding.ts'
+import { DialShedding, SHED_ERROR } from './dial-shedding.ts'
 import { EndpointMachines } from './endpoint-machines.ts'
-import { EndpointNameAdvice, type CaseVariants } from './endpoint-name-advice.ts'
-import { Handshake, type Authorized } from './handshake.ts'
+import { EndpointNameWarnings, type CaseVariants } from './endpoint-name-warnings.ts'
+import { Handshake, type AuthorizedListener } from './handshake.ts'
 import type { Placement } from './placement.ts'
 import type { PublicUrls } from './public-urls.ts'
 import type { UpstreamLimits } from './settings.ts'
@@ -47,7 +47,7 @@ import { renewInMs } from './token-expiry.ts'
 import { TunnelEvents } from './tunnel-events.ts'
 import { TunnelHost, type TunnelUsage } from './tunnel-host.ts'
 import { TunnelLimits } from './tunnel-limits.ts'
-import { tunnelSessionConfig } from './tunnel-session-config.ts'
+import { buildTunnelSessionConfig } from './tunnel-session-config.ts'
 import { TunnelSet, type DrainOptions } from './tunnel-set.ts'
 import type { UpstreamError } from './upstream-errors.ts'
 
@@ -62,10 +62,10 @@ export interface UpstreamPortOptions {
   /** Decides which web origins may register. */
   readonly origins: OriginCheck
   readonly quotas: TenantQuotas
-  readonly tenants: Pick<TenantDirectory, 'namespaceOf'>
+  readonly tenants: Pick<TenantDirectory, 'getNamespace'>
   /** How long in-flight requests may continue after their tunnel's token has expired. */
   readonly graceMs: () => number
-  readonly policies: Pick<EndpointPolicies, 'listenerRefusal'>
+  readonly policies: Pick<EndpointPolicies, 'checkListener'>
   readonly placement: Placement
   readonly caseVariants: CaseVariants
   readonly claimedHosts: ClaimedHosts
@@ -77,7 +77,7 @@ export interface UpstreamPortOptions {
   /** The host at which listeners dial the proxy port. */
   readonly agentHost?: () => string | undefined
   /** Whether TLS passthrough is enabled on this node. */
-  readonly passesTls: boolean
+  readonly isPassthroughEnabled: boolean
   readonly proxyTimeoutMs: number
   readonly emit: (event: NewEvent) => void
   readonly usage: TunnelUsage
@@ -87,7 +87,7 @@ export interface UpstreamPortOptions {
   readonly guard: PortGuard
   readonly exceeded: ExceededLimits
   /** Shared with the relay sessions, which also buffer responses. */
-  readonly budget: HeldBudget
+  readonly budget: ReceiveBudget
   /** The maximum receive window for one tunnel stream. */
   readonly windowBytesMax: number
   /** How long a tunnel keeps its streams while its listener is unresponsive. */
@@ -102,7 +102,7 @@ export interface EnrollmentRoute {
   respond(request: LocalRequest, address: string): Promise<LocalReply>
 }
 
-export type DownloadClient = Pick<Client, 'namedAddress' | 'isSecure'>
+export type DownloadClient = Pick<Client, 'clientIp' | 'isSecure'>
 
 /** Serves downloads of the Piko program and its install script. */
 export interface DownloadRoute {
@@ -110,16 +110,17 @@ export interface DownloadRoute {
   respond(request: LocalRequest, client: DownloadClient): Promise<Reply>
 }
 
-const PASSES_NO_TLS = 'this node does not pass TLS connections through: proxy.tls.passthrough is off'
+const PASSTHROUGH_OFF_WARNING =
+  'this node does not pass TLS connections through: proxy.tls.passthrough is off'
 
 const NEEDS_WEBSOCKET: UpstreamError = { status: 426, error: 'listeners connect with a WebSocket' }
 
 /** Agents retry constantly, so each pair of address and reason is logged only once per interval. */
-const REPEAT_MS = 60_000
+const REFUSAL_LOG_INTERVAL_MS = 60_000
 /** The maximum number of address and reason pairs to track. */
-const REMEMBERED_MAX = 1_000
+const TRACKED_REFUSALS_MAX = 1_000
 /** Client-supplied strings are truncated to this length in logs. */
-const SHOWN_MAX = 100
+const LOGGED_LENGTH_MAX = 100
 
 /**
  * The upstream port. Listeners open a WebSocket for their endpoint, and each is registered as an
@@ -138,22 +139,22 @@ export class UpstreamPort {
   private readonly placement: Placement
   private readonly guard: PortGuard
   private readonly exceeded: ExceededLimits
-  private readonly nameAdvice: EndpointNameAdvice
+  private readonly nameWarnings: EndpointNameWarnings
   private readonly claimedHosts: ClaimedHosts
   private readonly publicUrls: PublicUrls
   private readonly uncertified: UpstreamPortOptions['uncertified']
-  private readonly passesTls: boolean
+  private readonly isPassthroughEnabled: boolean
   /** The current value of `proxy.timeout`. */
   proxyTimeoutMs: number
   private readonly endpointMachines: EndpointMachines
   private readonly logger: Logger
-  private readonly loggedRefusals = new RepeatFilter(REPEAT_MS, REMEMBERED_MAX)
+  private readonly loggedRefusals = new RepeatFilter(REFUSAL_LOG_INTERVAL_MS, TRACKED_REFUSALS_MAX)
   private readonly shedding: DialShedding
   private readonly handshake: Handshake
   private readonly host: TunnelHost
   private readonly announcements: AgentAnnouncements
   private readonly messageBytesMax: number
-  private readonly bodyMs: number
+  private readonly bodyTimeoutMs: number
   private readonly scheme: 'http' | 'https'
   private readonly server: LocalServer
 
@@ -164,36 +165,36 @@ export class UpstreamPort {
     this.guard = guard
     this.exceeded = exceeded
     this.tunnels = new TunnelSet(metrics)
-    this.nameAdvice = new EndpointNameAdvice(options.caseVariants, logger)
+    this.nameWarnings = new EndpointNameWarnings(options.caseVariants, logger)
     this.claimedHosts = options.claimedHosts
     this.publicUrls = options.publicUrls
     this.uncertified = options.uncertified
-    this.passesTls = options.passesTls
+    this.isPassthroughEnabled = options.isPassthroughEnabled
     this.proxyTimeoutMs = options.proxyTimeoutMs
     this.endpointMachines = new EndpointMachines(logger)
     this.logger = logger
     this.shedding = options.shedding ?? new DialShedding()
     this.announcements = new AgentAnnouncements(logger, metrics)
     this.messageBytesMax = limits.maxMessageBytes
-    this.bodyMs = limits.handshakeTimeoutMs
+    this.bodyTimeoutMs = limits.handshakeTimeoutMs
     this.scheme = options.security ? 'https' : 'http'
     const tunnelLimits = new TunnelLimits({
       ...limits,
       isExempt: guard.isExempt,
-      exceeded: (limit, address) => exceeded.note(`upstream.limits.${limit}`, address),
+      exceeded: (limit, address) => exceeded.record(`upstream.limits.${limit}`, address),
     })
-    const { tunnels, nameAdvice, endpointMachines, announcements } = this
+    const { tunnels, nameWarnings, endpointMachines, announcements } = this
     this.handshake = new Handshake({ ...options, tunnels, limits: tunnelLimits, announcements })
     this.host = new TunnelHost({
       ...options,
       handshake: this.handshake,
       tunnels,
-      nameAdvice,
+      nameWarnings,
       endpointMachines,
       events: new TunnelEvents(options.emit),
       limits: tunnelLimits,
-      asideLimits: new TunnelLimits({ ...limits, isExempt: guard.isExempt, exceeded() {} }),
-      sessionConfig: tunnelSessionConfig(limits, options.budget, options.windowBytesMax),
+      drainingLimits: new TunnelLimits({ ...limits, isExempt: guard.isExempt, exceeded() {} }),
+      sessionConfig: buildTunnelSessionConfig(limits, options.budget, options.windowBytesMax),
     })
     this.server = this.createServer(options)
   }
@@ -225,8 +226,8 @@ export class UpstreamPort {
   }
 
   /** Serves a program download that arrived on the proxy port, which keeps the connection. */
-  download(asked: ClientRequest, target: string, client: DownloadClient): void {
-    void this.handOut(new LocalRequest(asked, target, this.bodyMs), client)
+  download(clientRequest: ClientRequest, target: string, client: DownloadClient): void {
+    void this.serveDownload(new LocalRequest(clientRequest, target, this.bodyTimeoutMs), client)
   }
 
   /** Starts refusing new listeners with a 503. Existing tunnels stay open. */
@@ -244,7 +245,7 @@ export class UpstreamPort {
   async drain(options: DrainOptions): Promise<void> {
     this.leave()
     this.tunnels.redial({ reason: 'stops', ...options })
-    await this.tunnels.untilEmpty()
+    await this.tunnels.waitUntilEmpty()
   }
 
   /** Closes every tunnel, aborting anything still in flight. */
@@ -261,30 +262,32 @@ export class UpstreamPort {
       security,
       guard,
       handler: {
-        respond: (request) => this.take(request),
-        refusalFields: () => this.placement.fields(),
-        malformed: (socket) => guard.sentMalformed(socket),
-        late: (socket) => exceeded.note('upstream.limits.handshake_timeout', peerAddress(socket)),
-        endless: (socket) => guard.ban(peerAddress(socket)),
+        respond: (request) => this.handleRequest(request),
+        errorHeaders: () => this.placement.headers(),
+        malformed: (socket) => guard.recordMalformedHead(socket),
+        headTimedOut: (socket) =>
+          exceeded.record('upstream.limits.handshake_timeout', peerAddress(socket)),
+        headFlooded: (socket) => guard.ban(peerAddress(socket)),
       },
     })
   }
 
-  private take(request: LocalRequest): undefined {
+  private handleRequest(request: LocalRequest): undefined {
     const { enrollment } = this
     const { socket, rawHeaders, url } = request
-    const client = (this.takenOver.get(socket) ?? this.proxies).clientOf(socket, rawHeaders)
-    const { namedAddress: address } = client
-    const banned = this.guard.banRefusal(client)
-    if (banned !== undefined) this.refuse(request, banned, address)
+    const client = (this.takenOver.get(socket) ?? this.proxies).resolveClient(socket, rawHeaders)
+    const { clientIp: address } = client
+    const banReply = this.guard.checkBan(client)
+    if (banReply !== undefined) this.refuse(request, banReply, address)
     else if (isDownloadPath(url)) {
-      const isSecure = speaksTls(client.isProxy, rawHeaders, this.scheme)
-      void this.handOut(request, { namedAddress: address, isSecure })
-    } else if (enrollment === undefined || !isEnrollmentPath(url)) this.dialled(request, address)
-    else void enrollment.respond(request, address).then((reply) => this.respondLast(request, reply))
+      const isSecure = clientUsesTls(client.isProxy, rawHeaders, this.scheme)
+      void this.serveDownload(request, { clientIp: address, isSecure })
+    } else if (enrollment === undefined || !isEnrollmentPath(url)) this.handleDial(request, address)
+    else
+      void enrollment.respond(request, address).then((reply) => this.replyAndClose(request, reply))
   }
 
-  private async handOut(request: LocalRequest, client: DownloadClient): Promise<void> {
+  private async serveDownload(request: LocalRequest, client: DownloadClient): Promise<void> {
     request.reply(
       (await this.downloads?.respond(request, client)) ?? requestError(404, 'not found'),
     )
@@ -294,87 +297,89 @@ export class UpstreamPort {
    * Replies and closes the connection. It may have come from the proxy port, where its next request
    * would belong.
    */
-  private respondLast(request: LocalRequest, response: LocalReply): void {
+  private replyAndClose(request: LocalRequest, response: LocalReply): void {
     request.replyAndClose({
       ...response,
-      fields: { ...response.fields, ...this.placement.fields() },
+      headers: { ...response.headers, ...this.placement.headers() },
     })
   }
 
-  private dialled(request: LocalRequest, address: string): undefined {
-    const { socket, signal, asksForUpgrade } = request
-    const isFurther = asksForUpgrade && this.placement.isFurther(request.headers)
-    if (isFurther && this.shedding.isOn(performance.now())) {
-      this.exceeded.note('dials', address)
-      this.refuse(request, SHED, address)
+  private handleDial(request: LocalRequest, address: string): undefined {
+    const { socket, signal, isUpgrade } = request
+    const isAdditionalTunnel = isUpgrade && this.placement.isAdditionalTunnel(request.headers)
+    if (isAdditionalTunnel && this.shedding.isShedding(performance.now())) {
+      this.exceeded.record('dials', address)
+      this.refuse(request, SHED_ERROR, address)
       return
     }
     // Wait one event-loop iteration: if the listener abandoned the dial while it was queued, its
     // FIN is read only after its request.
     afterNextPoll(() => {
-      void whenKnown(this.handshake.authorize(request, address), (authorized) => {
+      void whenResolved(this.handshake.authorize(request, address), (authorized) => {
         if (socket.destroyed || signal.aborted) return
-        if (this.guard.cutsOff(socket, authorized, address)) return
+        if (this.guard.closeIfBadTokenFlood(socket, authorized, address)) return
         if ('error' in authorized) return this.refuse(request, authorized, address)
-        if (!asksForUpgrade) return this.refuse(request, NEEDS_WEBSOCKET, address)
-        if (!isFurther) this.shedding.firstDialled(performance.now())
+        if (!isUpgrade) return this.refuse(request, NEEDS_WEBSOCKET, address)
+        if (!isAdditionalTunnel) this.shedding.recordFirstDial(performance.now())
         if (socket.readableEnded) socket.destroy()
         else this.open(request, authorized, address)
       })
     })
   }
 
-  private open(request: LocalRequest, authorized: Authorized, address: string): void {
+  private open(request: LocalRequest, authorized: AuthorizedListener, address: string): void {
     const { socket } = request
     const registration = this.handshake.register(request, authorized, address)
     if ('error' in registration) return this.refuse(request, registration, address)
     const { agent, routeKey, endpointId, hosts, release } = registration
     socket.once('close', release)
-    if (request.headers[PROBE_FIELD] === '1') return this.probed(request)
+    if (request.headers[PROBE_HEADER] === '1') return this.handleProbe(request)
     // A temporary claim, only to compute the warnings. The tunnel makes its own claims.
     const unclaim = this.claimedHosts.open(hosts, routeKey)
     const uncertified = this.uncertified(registration)
-    const deadHosts = uncertified.filter(({ isFinal }) => isFinal).map(({ host }) => host)
-    const advice = [
-      this.nameAdvice.adviceOnVariants(routeKey, endpointId),
-      this.claimedHosts.adviceOn(hosts, routeKey),
-      agent.features.has('serves-tls') && !this.passesTls ? PASSES_NO_TLS : undefined,
-      timeoutAdvice(agent, this.proxyTimeoutMs),
+    const uncertifiedHosts = uncertified.filter(({ isFinal }) => isFinal).map(({ host }) => host)
+    const warnings = [
+      this.nameWarnings.getCaseWarning(routeKey, endpointId),
+      this.claimedHosts.getConflictWarning(hosts, routeKey),
+      agent.features.has('serves-tls') && !this.isPassthroughEnabled
+        ? PASSTHROUGH_OFF_WARNING
+        : undefined,
+      getTimeoutWarning(agent, this.proxyTimeoutMs),
       ...uncertified.map(({ notice }) => notice),
     ]
-    const fields = {
-      ...this.placement.fields(),
-      ...this.announcements.responseFields(agent),
-      ...noticeTo(agent, advice),
-      ...this.publicUrls.fieldOf(registration, deadHosts),
-      ...this.endpointMachines.fieldFor(routeKey, agent),
-      ...(registration.renewsToken && { [RENEW_IN_FIELD]: String(renewInMs(registration)) }),
+    const headers = {
+      ...this.placement.headers(),
+      ...this.announcements.responseHeaders(agent),
+      ...buildNoticeHeader(agent, warnings),
+      ...this.publicUrls.buildHeader(registration, uncertifiedHosts),
+      ...this.endpointMachines.buildHeader(routeKey, agent),
+      ...(registration.renewsToken && { [RENEW_IN_HEADER]: String(renewInMs(registration)) }),
     }
     const head = this.server.handOver(request)
     const { messageBytesMax } = this
-    acceptWebSocket(request, { socket, head, fields, messageBytesMax }, (transport) =>
+    acceptWebSocket(request, { socket, head, headers, messageBytesMax }, (transport) =>
       this.host.open(transport, registration),
     )
     unclaim()
   }
 
-  private probed(request: LocalRequest): void {
+  private handleProbe(request: LocalRequest): void {
     const { socket } = request
     const { runtime, sessionConfig } = this.host.options
     const head = this.server.handOver(request)
     const { messageBytesMax } = this
-    const fields = this.placement.fields()
-    acceptWebSocket(request, { socket, head, fields, messageBytesMax }, (transport) =>
+    const headers = this.placement.headers()
+    acceptWebSocket(request, { socket, head, headers, messageBytesMax }, (transport) =>
       answerProbe(transport, runtime, sessionConfig.foreign),
     )
   }
 
   /** Listeners treat a rejection as final only if the response identifies the node. */
   private refuse(request: LocalRequest, refusal: UpstreamError, address: string): void {
-    if (request.asksForUpgrade) this.logRefusal(request, refusal, address)
+    if (request.isUpgrade) this.logRefusal(request, refusal, address)
     const { status, error } = refusal
-    const fields = { ...refusal.fields, ...this.placement.fields() }
-    request.replyAndClose({ status, error, kind: error === '' ? 'empty' : 'request', fields })
+    const headers = { ...refusal.headers, ...this.placement.headers() }
+    request.replyAndClose({ status, error, kind: error === '' ? 'empty' : 'request', headers })
   }
 
   /**
@@ -386,12 +391,12 @@ export class UpstreamPort {
     address: string,
   ) {
     if (!this.loggedRefusals.isNew(`${address} ${error}`, performance.now())) return
-    const tenantId = headers[TENANT_FIELD]
+    const tenantId = headers[TENANT_HEADER]
     const [path = ''] = url.split('?')
     // A 503 sends the listener to another node, which is part of normal operation.
     this.logger[status === 503 ? 'debug' : 'warn']('listener refused', {
-      'endpoint-id': path.slice(path.lastIndexOf('/') + 1).slice(0, SHOWN_MAX),
-      ...(typeof tenantId === 'string' && { 'tenant-id': tenantId.slice(0, SHOWN_MAX) }),
+      'endpoint-id': path.slice(path.lastIndexOf('/') + 1).slice(0, LOGGED_LENGTH_MAX),
+      ...(typeof tenantId === 'string' && { 'tenant-id': tenantId.slice(0, LOGGED_LENGTH_MAX) }),
       'client-ip': address,
       status,
       reason: error,
@@ -400,12 +405,12 @@ export class UpstreamPort {
 }
 
 /** Calls `callback` after the event loop has polled its sockets once more. */
-function afterNextPoll(act: () => void): void {
-  setImmediate(() => setImmediate(act))
+function afterNextPoll(callback: () => void): void {
+  setImmediate(() => setImmediate(callback))
 }
 
 /** How long a probe session stays open. Its pings need only one round trip. */
-const PROBE_MS = 10_000
+const PROBE_TIMEOUT_MS = 10_000
 
 /**
  * Answers the pings of `piko doctor`. The session is not registered as an upstream, so it creates
@@ -413,7 +418,7 @@ const PROBE_MS = 10_000
  */
 function answerProbe(transport: Transport, runtime: MuxShared, config: SessionConfig): void {
   const end = (): void => connection.close(GoAwayCode.normal, new YamuxError('closed'))
-  const timer = setTimeout(end, PROBE_MS).unref()
+  const timer = setTimeout(end, PROBE_TIMEOUT_MS).unref()
   const connection = new MuxConnection(
     transport,
     { accepted: (stream) => stream.reset(), peerGoAway() {}, closed: () => clearTimeout(timer) },
@@ -422,7 +427,7 @@ function answerProbe(transport: Transport, runtime: MuxShared, config: SessionCo
 }
 
 /** Returns a warning if the agent's timeout for its service is longer than this node's. */
-function timeoutAdvice(agent: AgentAnnouncement, proxyTimeoutMs: number): string | undefined {
+function getTimeoutWarning(agent: AgentAnnouncement, proxyTimeoutMs: number): string | undefined {
   const { timeoutMs = 0 } = agent
   if (proxyTimeoutMs === 0 || timeoutMs <= proxyTimeoutMs) return undefined
   return (

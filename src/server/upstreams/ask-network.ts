@@ -1,18 +1,18 @@
 import {
   ANSWER_BYTES_MAX,
-  ANSWER_MS,
-  asciiJson,
+  ANSWER_TIMEOUT_MS,
+  toAsciiJson,
   encodeNetworkHeader,
   type NetworkAnswer,
-  type NetworkQuestion,
+  type NetworkQuery,
   parseNetworkAnswer,
 } from '../../protocol/network-header.ts'
 import { ShortMessage } from '../../mux/short-message.ts'
-import { DISREGARD } from './connection-pin.ts'
+import { NOOP_STREAM_HANDLER } from './connection-pin.ts'
 import type { LocalUpstream } from './upstream.ts'
 
 /** Shorter than the 2 s timeout of the RPC between nodes that waits for this answer. */
-const WAIT_MS = ANSWER_MS + 800
+const TIMEOUT_MS = ANSWER_TIMEOUT_MS + 800
 
 /**
  * Queries a network's agent. Returns undefined if the agent is too old to support queries, or does
@@ -20,10 +20,10 @@ const WAIT_MS = ANSWER_MS + 800
  */
 export async function askNetwork(
   tunnel: LocalUpstream,
-  question: NetworkQuestion,
+  question: NetworkQuery,
 ): Promise<NetworkAnswer | undefined> {
   if (!tunnel.agent.features.has('network-services')) return undefined
-  const stream = tunnel.open(DISREGARD, 'message')
+  const stream = tunnel.open(NOOP_STREAM_HANDLER, 'message')
   if (stream === undefined) return undefined
   return new Promise((resolve) => {
     const done = (text?: string): void => {
@@ -31,10 +31,10 @@ export async function askNetwork(
       if (text === undefined) stream.reset()
       resolve(parseNetworkAnswer(text ?? ''))
     }
-    const timer = setTimeout(done, WAIT_MS)
+    const timer = setTimeout(done, TIMEOUT_MS)
     stream.attach(new ShortMessage(stream, ANSWER_BYTES_MAX, done))
     stream.write(encodeNetworkHeader({ kind: 'question' }))
-    stream.write(Buffer.from(asciiJson(question)))
+    stream.write(Buffer.from(toAsciiJson(question)))
     stream.end()
   })
 }

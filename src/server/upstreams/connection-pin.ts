@@ -1,5 +1,5 @@
 import type { AgentAnnouncement } from '../../protocol/agent-announcement.ts'
-import { CONNECTION_ID_FIELD, CONNECTION_OVER_FIELD } from '../../protocol/header-fields.ts'
+import { CONNECTION_ID_HEADER, CONNECTION_OVER_HEADER } from '../../protocol/piko-headers.ts'
 import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 
@@ -8,7 +8,7 @@ export interface PinnableTunnel {
   readonly canOpen: boolean
   open(handler: StreamHandler): Stream | undefined
   /** Calls `onGone` when the tunnel closes. Returns a function that unsubscribes. */
-  watchGone(gone: () => void): () => void
+  watchGone(onGone: () => void): () => void
 }
 
 /** Where a pinned connection's requests go: a local tunnel, or the node that has the tunnel. */
@@ -32,15 +32,15 @@ export class PinnedConnection {
   /** 128 random bits, hex-encoded. */
   readonly connectionId: string
   /** Closes the client connection. With `immediately`, does so even if a request is in flight. */
-  private readonly end: (atOnce: boolean) => void
+  private readonly end: (immediately: boolean) => void
   private readonly pins = new Map<RouteKey, { pin: ConnectionPin; unwatch: () => void }>()
 
-  constructor(connectionId: string, end: (atOnce: boolean) => void) {
+  constructor(connectionId: string, end: (immediately: boolean) => void) {
     this.connectionId = connectionId
     this.end = end
   }
 
-  pinOf(routeKey: RouteKey): ConnectionPin | undefined {
+  getPin(routeKey: RouteKey): ConnectionPin | undefined {
     return this.pins.get(routeKey)?.pin
   }
 
@@ -89,17 +89,17 @@ export class PinnedRequest {
   /** The pin to create once the selected upstream has accepted the request. */
   picked: ConnectionPin | undefined
   /** Whether the selected upstream expects the connection id in the head. */
-  namesConnection = false
+  sendsConnectionId = false
 
   constructor(routeKey: RouteKey, client: PinnedConnection | undefined) {
     this.routeKey = routeKey
     this.client = client
-    this.pin = client?.pinOf(routeKey)
+    this.pin = client?.getPin(routeKey)
   }
 
   /** Returns the head for the selected upstream, adding the connection id if it expects one. */
-  headOf(head: string): string {
-    if (!this.namesConnection || this.client === undefined) return head
+  prepareHead(head: string): string {
+    if (!this.sendsConnectionId || this.client === undefined) return head
     return withConnectionId(head, this.client.connectionId)
   }
 
@@ -128,24 +128,26 @@ export class PinnedRequest {
  * closes the matching service connection and resets the stream.
  */
 export function endPin(tunnel: PinnableTunnel, connectionId: string): void {
-  const head = `OPTIONS * HTTP/1.1\r\nHost: piko\r\n${CONNECTION_OVER_FIELD}: true\r\n\r\n`
-  tunnel.open(DISREGARD)?.write(Buffer.from(withConnectionId(head, connectionId), 'latin1'))
+  const head = `OPTIONS * HTTP/1.1\r\nHost: piko\r\n${CONNECTION_OVER_HEADER}: true\r\n\r\n`
+  tunnel
+    .open(NOOP_STREAM_HANDLER)
+    ?.write(Buffer.from(withConnectionId(head, connectionId), 'latin1'))
 }
 
 /** A stream handler that ignores all events. */
-export const DISREGARD: StreamHandler = { data() {}, end() {}, drain() {}, reset() {} }
+export const NOOP_STREAM_HANDLER: StreamHandler = { data() {}, end() {}, drain() {}, reset() {} }
 
 /**
  * Whether an agent isolates logins between clients. All other agents share service connections
  * between clients.
  */
-export function keepsClientsApart({ features }: AgentAnnouncement): boolean {
+export function isolatesClients({ features }: AgentAnnouncement): boolean {
   return features.has('connection-id') || features.has('connection-per-stream')
 }
 
 /** Inserts the connection id as the first header of a complete or partial request head. */
 export function withConnectionId(head: string, connectionId: string): string {
   const lineEnd = head.indexOf('\r\n') + 2
-  const line = `${CONNECTION_ID_FIELD}: ${connectionId}\r\n`
+  const line = `${CONNECTION_ID_HEADER}: ${connectionId}\r\n`
   return head.slice(0, lineEnd) + line + head.slice(lineEnd)
 }

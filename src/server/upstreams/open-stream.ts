@@ -1,7 +1,7 @@
-import { UNKNOWN_CLIENT } from '../../first-bytes/proxy-header.ts'
+import { UNKNOWN_CLIENT_HEADER } from '../../first-bytes/proxy-header.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import { PacedUpstream } from './paced-upstream.ts'
-import type { ByteRate } from './rate-limiter.ts'
+import type { BandwidthLimiter } from './bandwidth-limiter.ts'
 import type { Upstream, UpstreamSearch } from './upstream.ts'
 
 /** The maximum number of upstreams to try when they cannot open another stream. */
@@ -10,15 +10,15 @@ const PICKS_MAX = 8
 /** The request or connection that a stream is opened for. */
 interface StreamRequest extends Pick<
   UpstreamSearch,
-  'kind' | 'namedAddress' | 'proxyHeader' | 'targetHeader'
+  'kind' | 'clientIp' | 'proxyHeader' | 'targetHeader'
 > {
   /** Set for a relayed connection whose data already starts with its target header. */
   readonly hasTarget?: boolean | undefined
-  readonly rate?: ByteRate | undefined
+  readonly rate?: BandwidthLimiter | undefined
 }
 
 /** `forbidden` explains why no upstream of this endpoint may serve the request. */
-type Opened<Target> =
+type OpenStreamResult<Target> =
   | { readonly stream: Stream; readonly upstream: Target }
   | { readonly forbidden: string }
 
@@ -35,27 +35,27 @@ export function openStream<Request extends StreamRequest, Target extends Upstrea
   upstreams: { pick(request: Request): Target | undefined },
   request: Request,
   handler: StreamHandler,
-): Opened<Target> | undefined {
+): OpenStreamResult<Target> | undefined {
   const { proxyHeader, targetHeader, rate, hasTarget = targetHeader !== undefined } = request
   for (let picks = 0; picks < PICKS_MAX; picks++) {
     const upstream = picks === 0 ? first : upstreams.pick(request)
     if (upstream === undefined) break
     // For a relay, the remote node checks its tunnel's kind itself.
     if (upstream.nodeId === undefined && (upstream.dialsTargets === true) !== hasTarget) {
-      return { forbidden: targetMismatch(hasTarget) }
+      return { forbidden: describeTargetMismatch(hasTarget) }
     }
     const paced = rate === undefined ? upstream : new PacedUpstream(upstream, rate)
     const stream = paced.open(handler, request.kind)
     if (stream === undefined) continue
-    stream.client = request.namedAddress
-    if (upstream.readsProxyHeader === true) stream.write(proxyHeader ?? UNKNOWN_CLIENT)
+    stream.client = request.clientIp
+    if (upstream.readsProxyHeader === true) stream.write(proxyHeader ?? UNKNOWN_CLIENT_HEADER)
     if (targetHeader !== undefined) stream.write(targetHeader)
     return { stream, upstream }
   }
   return undefined
 }
 
-function targetMismatch(hasTarget: boolean): string {
+function describeTargetMismatch(hasTarget: boolean): string {
   return hasTarget
     ? 'the endpoint is no network: it takes no target'
     : 'the endpoint is a network: it takes TCP connections with a target only'

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/stream.ts'
-import { ByteRate } from './rate-limiter.ts'
+import { BandwidthLimiter } from './bandwidth-limiter.ts'
 import { PacedUpstream } from './paced-upstream.ts'
 
 beforeEach(() => void vi.useFakeTimers())
@@ -11,7 +11,7 @@ const RATE = 100_000
 const bytes = (count: number) => new Uint8Array(count)
 
 /** A paced stream without a connection. Calls to its peer and consumer are recorded. */
-function start(rate = new ByteRate(RATE)) {
+function start(rate = new BandwidthLimiter(RATE)) {
   const calls: string[] = []
   let peer: StreamHandler | undefined
   let hasRoom = true
@@ -97,7 +97,7 @@ test('PacedUpstream: drain also waits for room in the stream, and fires once', (
 })
 
 test('PacedUpstream: waiting streams resume one at a time', () => {
-  const rate = new ByteRate(RATE)
+  const rate = new BandwidthLimiter(RATE)
   const all = Array.from({ length: 4 }, () => start(rate))
   for (const { peer, stream } of all) {
     peer.data(bytes(100_000))

@@ -1,17 +1,17 @@
 import { assert } from '../../std/assert.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
-import type { ByteRate } from './rate-limiter.ts'
+import type { BandwidthLimiter } from './bandwidth-limiter.ts'
 import type { StreamKind, Upstream } from './upstream.ts'
 
 /** How many bytes a stream may write after a wait before the rate limit is checked again. */
-const TURN_BYTES = 64 * 1024
+const WRITE_QUANTUM_BYTES = 64 * 1024
 
 /** Wraps an upstream so that its streams share a bandwidth limit with other streams. */
 export class PacedUpstream implements Upstream {
   private readonly upstream: Upstream
-  private readonly rate: ByteRate
+  private readonly rate: BandwidthLimiter
 
-  constructor(upstream: Upstream, rate: ByteRate) {
+  constructor(upstream: Upstream, rate: BandwidthLimiter) {
     this.upstream = upstream
     this.rate = rate
   }
@@ -40,21 +40,21 @@ export class PacedUpstream implements Upstream {
  * the data that follows.
  */
 class PacedStream implements Stream {
-  private readonly rate: ByteRate
+  private readonly rate: BandwidthLimiter
   private handler: StreamHandler
-  private readonly incoming: Prepaid
-  private readonly outgoing: Prepaid
+  private readonly incoming: ByteReservation
+  private readonly outgoing: ByteReservation
   private inner: Stream | undefined
   /** Consumed bytes for which the peer has not received flow control credit yet. */
-  private owedBytes = 0
+  private uncreditedBytes = 0
   private isFull = false
   private waitsToWrite = false
 
-  constructor(handler: StreamHandler, rate: ByteRate) {
+  constructor(handler: StreamHandler, rate: BandwidthLimiter) {
     this.handler = handler
     this.rate = rate
-    this.incoming = new Prepaid(rate)
-    this.outgoing = new Prepaid(rate)
+    this.incoming = new ByteReservation(rate)
+    this.outgoing = new ByteReservation(rate)
   }
 
   open(upstream: Upstream, kind: StreamKind | undefined): boolean {
@@ -71,11 +71,11 @@ class PacedStream implements Stream {
   }
 
   write(bytes: Uint8Array): boolean {
-    return this.written(bytes.length, this.stream.write(bytes))
+    return this.afterWrite(bytes.length, this.stream.write(bytes))
   }
 
   writeLent(bytes: Uint8Array): boolean {
-    return this.written(bytes.length, this.stream.writeLent(bytes))
+    return this.afterWrite(bytes.length, this.stream.writeLent(bytes))
   }
 
   end(): void {
@@ -103,11 +103,11 @@ class PacedStream implements Stream {
   }
 
   consumed(byteCount: number): void {
-    const isInLine = this.owedBytes > 0
-    this.owedBytes += byteCount
-    if (isInLine) return
-    if (this.rate.isOverdrawn) this.rate.wait(() => this.grant())
-    else this.grant()
+    const isQueued = this.uncreditedBytes > 0
+    this.uncreditedBytes += byteCount
+    if (isQueued) return
+    if (this.rate.isOverdrawn) this.rate.wait(() => this.returnCredit())
+    else this.returnCredit()
   }
 
   get id(): number {
@@ -160,12 +160,12 @@ class PacedStream implements Stream {
     },
   }
 
-  private written(byteCount: number, hasRoom: boolean): boolean {
+  private afterWrite(byteCount: number, hasRoom: boolean): boolean {
     this.outgoing.use(byteCount)
     this.isFull = !hasRoom
     if (!this.waitsToWrite && this.rate.isOverdrawn) {
       this.waitsToWrite = true
-      this.rate.wait(() => this.writeOn())
+      this.rate.wait(() => this.resumeWriting())
     }
     return !this.isFull && !this.waitsToWrite
   }
@@ -175,16 +175,16 @@ class PacedStream implements Stream {
     return this.inner
   }
 
-  private grant(): void {
-    const { owedBytes } = this
-    this.owedBytes = 0
-    this.incoming.payAhead(owedBytes)
-    this.stream.consumed(owedBytes)
+  private returnCredit(): void {
+    const { uncreditedBytes } = this
+    this.uncreditedBytes = 0
+    this.incoming.reserve(uncreditedBytes)
+    this.stream.consumed(uncreditedBytes)
   }
 
-  private writeOn(): void {
+  private resumeWriting(): void {
     this.waitsToWrite = false
-    this.outgoing.payAhead(TURN_BYTES)
+    this.outgoing.reserve(WRITE_QUANTUM_BYTES)
     if (!this.isFull && !this.isClosed) this.handler.drain()
   }
 
@@ -198,32 +198,32 @@ class PacedStream implements Stream {
  * Reserves bytes for one direction from the rate limiter in advance, so that streams which resume
  * at the same moment do not overdraw it together.
  */
-class Prepaid {
-  private readonly rate: ByteRate
-  private left = 0
+class ByteReservation {
+  private readonly rate: BandwidthLimiter
+  private reservedBytes = 0
   private isClosed = false
 
-  constructor(rate: ByteRate) {
+  constructor(rate: BandwidthLimiter) {
     this.rate = rate
   }
 
   /** Charges bytes that are being transferred now, using the reservation first. */
   use(byteCount: number): void {
-    const ahead = Math.min(this.left, byteCount)
-    this.left -= ahead
-    if (byteCount > ahead) this.rate.spend(byteCount - ahead)
+    const fromReserve = Math.min(this.reservedBytes, byteCount)
+    this.reservedBytes -= fromReserve
+    if (byteCount > fromReserve) this.rate.spend(byteCount - fromReserve)
   }
 
-  payAhead(byteCount: number): void {
+  reserve(byteCount: number): void {
     if (this.isClosed) return
     this.rate.spend(byteCount)
-    this.left += byteCount
+    this.reservedBytes += byteCount
   }
 
   /** Refunds the unused reservation when the stream ends. */
   close(): void {
     this.isClosed = true
-    this.rate.spend(-this.left)
-    this.left = 0
+    this.rate.spend(-this.reservedBytes)
+    this.reservedBytes = 0
   }
 }

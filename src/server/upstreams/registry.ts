@@ -9,7 +9,7 @@ import type { LocalUpstream } from './upstream.ts'
 export type EndpointHandler = (routeKey: RouteKey, upstreamCount: number) => void
 
 /** How long an upstream is ejected after it fails to reach its service. */
-const SUSPENDED = { ejectMs: 1_000, ejectMaxMs: 30_000 }
+const EJECTION_TIMES = { ejectMs: 1_000, ejectMaxMs: 30_000 }
 
 /** The maximum number of upstreams that are compared for one request. */
 const COMPARED_MAX = 8
@@ -20,7 +20,7 @@ const COMPARED_MAX = 8
  *
  *     [ a  b  c  d  e ]      next = 2: compared in the order c, d, e, a, …
  */
-class Group {
+class UpstreamGroup {
   readonly members: LocalUpstream[] = []
   private next = 0
 
@@ -28,39 +28,39 @@ class Group {
     const { members } = this
     let best: LocalUpstream | undefined
     let bestCount = Number.POSITIVE_INFINITY
-    let bestAt = this.next
+    let bestIndex = this.next
     for (let compared = 0, i = 0; i < members.length && compared < COMPARED_MAX; i++) {
-      const at = (this.next + i) % members.length
-      const member = members[at] as LocalUpstream
+      const index = (this.next + i) % members.length
+      const member = members[index] as LocalUpstream
       if (!member.canOpen || !isEligible(member)) continue
       compared += 1
       const { streamCount } = member
       if (streamCount >= bestCount) continue
       best = member
       bestCount = streamCount
-      bestAt = at
+      bestIndex = index
     }
-    this.next = bestAt + 1
+    this.next = bestIndex + 1
     return best
   }
 }
 
-const ANY = (): boolean => true
+const MATCH_ALL = (): boolean => true
 
 /** The local upstreams that accept requests, by endpoint. */
 export class EndpointRegistry {
-  private readonly groups = new Map<RouteKey, Group>()
+  private readonly groups = new Map<RouteKey, UpstreamGroup>()
   private readonly watchers: EndpointHandler[] = []
   /**
    * Keyed by endpoint and listener, because agents choose their own ids and could reuse another's.
    */
-  private readonly ejections = new OutlierEjection<string>(SUSPENDED)
+  private readonly ejections = new OutlierEjection<string>(EJECTION_TIMES)
   /** The key of each upstream in `ejections`. */
   private readonly keys = new WeakMap<LocalUpstream, string>()
   private total = 0
 
   /** Creates a registry and registers its metrics. */
-  static measured(metrics: Metrics): EndpointRegistry {
+  static withMetrics(metrics: Metrics): EndpointRegistry {
     const registry = new EndpointRegistry()
     metrics.gauge(
       'piko_upstreams_connected_upstreams',
@@ -93,7 +93,7 @@ export class EndpointRegistry {
     for (const [routeKey, group] of this.groups) yield [routeKey, group.members]
   }
 
-  upstreamsOf(routeKey: RouteKey): readonly LocalUpstream[] {
+  getUpstreams(routeKey: RouteKey): readonly LocalUpstream[] {
     return this.groups.get(routeKey)?.members ?? []
   }
 
@@ -105,7 +105,7 @@ export class EndpointRegistry {
   add(routeKey: RouteKey, upstream: LocalUpstream): () => void {
     let group = this.groups.get(routeKey)
     if (group === undefined) {
-      group = new Group()
+      group = new UpstreamGroup()
       this.groups.set(routeKey, group)
     }
     group.members.push(upstream)
@@ -124,17 +124,18 @@ export class EndpointRegistry {
    * if there is none.
    */
   pick(routeKey: RouteKey): LocalUpstream | undefined {
-    return this.groups.get(routeKey)?.pick(this.isSound)
+    return this.groups.get(routeKey)?.pick(this.isHealthy)
   }
 
   /** Picks an upstream that matches `predicate`, preferring one that is not ejected. */
-  pickFit(
+  pickMatching(
     routeKey: RouteKey,
-    isFit: (upstream: LocalUpstream) => boolean,
+    predicate: (upstream: LocalUpstream) => boolean,
   ): LocalUpstream | undefined {
     const group = this.groups.get(routeKey)
     return (
-      group?.pick((upstream) => isFit(upstream) && this.isSound(upstream)) ?? group?.pick(isFit)
+      group?.pick((upstream) => predicate(upstream) && this.isHealthy(upstream)) ??
+      group?.pick(predicate)
     )
   }
 
@@ -149,12 +150,12 @@ export class EndpointRegistry {
 
   /** Picks an upstream regardless of ejection, as a last resort. */
   pickEjected(routeKey: RouteKey): LocalUpstream | undefined {
-    return this.groups.get(routeKey)?.pick(ANY)
+    return this.groups.get(routeKey)?.pick(MATCH_ALL)
   }
 
   /** Temporarily ejects an upstream that cannot reach its service, so that `pick` skips it. */
   serviceUnreachable(upstream: LocalUpstream): void {
-    this.ejections.failed(this.keyOf(upstream), performance.now())
+    this.ejections.recordFailure(this.getEjectionKey(upstream), performance.now())
   }
 
   /** Whether a listener is ejected because its service was recently unreachable. */
@@ -163,12 +164,14 @@ export class EndpointRegistry {
     return this.ejections.isEjected(listenerKey({ routeKey, listenerId }), performance.now())
   }
 
-  private readonly isSound = (upstream: LocalUpstream): boolean => {
+  private readonly isHealthy = (upstream: LocalUpstream): boolean => {
     const { ejections } = this
-    return ejections.isEmpty || !ejections.isEjected(this.keyOf(upstream), performance.now())
+    return (
+      ejections.isEmpty || !ejections.isEjected(this.getEjectionKey(upstream), performance.now())
+    )
   }
 
-  private keyOf(upstream: LocalUpstream): string {
+  private getEjectionKey(upstream: LocalUpstream): string {
     const key = this.keys.get(upstream)
     assert(key !== undefined, 'the upstream is registered')
     return key
@@ -179,13 +182,13 @@ export class EndpointRegistry {
     const index = group?.members.indexOf(upstream) ?? -1
     assert(group !== undefined && index >= 0, 'the upstream being removed is registered')
     group.members.splice(index, 1)
-    this.ejections.recovered(this.keyOf(upstream))
+    this.ejections.recordRecovery(this.getEjectionKey(upstream))
     this.total -= 1
     if (group.members.length === 0) this.groups.delete(routeKey)
     this.changed(routeKey, group)
   }
 
-  private changed(routeKey: RouteKey, group: Group): void {
+  private changed(routeKey: RouteKey, group: UpstreamGroup): void {
     for (const watcher of this.watchers) watcher(routeKey, group.members.length)
   }
 }

@@ -54,13 +54,13 @@ export interface LocalUpstream extends Upstream, PinnableTunnel {
 }
 
 /** A request ends with its response, whereas a TCP connection may stay idle for hours. */
-export type CarriedKind = 'request' | 'connection'
+export type TrafficKind = 'request' | 'connection'
 
 /**
  * What a stream carries. Defaults to `request`. A `message` comes from the node itself and is not
  * counted as traffic.
  */
-export type StreamKind = CarriedKind | 'message'
+export type StreamKind = TrafficKind | 'message'
 
 /** The request attributes that determine which upstreams can serve it. */
 export interface UpstreamSearch {
@@ -71,8 +71,8 @@ export interface UpstreamSearch {
    * The client IP as reported by trusted proxies. Every node charges the request's buffered bytes
    * to this address.
    */
-  readonly namedAddress: string
-  readonly kind: CarriedKind
+  readonly clientIp: string
+  readonly kind: TrafficKind
   /** True for HTTP/2 clients, whose trailers may follow a fixed-length body. */
   readonly hasLateTrailers?: boolean
   /** The PROXY protocol header that identifies a TCP connection's client to the service. */

@@ -16,7 +16,7 @@ export class MergedKeys {
   /** Maps each key to its values by worker id. */
   private readonly keys = new Map<string, Map<string, string>>()
   /** The endpoints that the node currently advertises as TCP. */
-  private readonly tcp = new Set<RouteKey>()
+  private readonly tcpEndpoints = new Set<RouteKey>()
 
   constructor(announcer: Announcer) {
     this.announcer = announcer
@@ -66,12 +66,12 @@ export class MergedKeys {
 
   private announceTcp(routeKey: RouteKey): void {
     const key = tcpKey(routeKey)
-    const marked = this.keys.get(key)
+    const tcpWorkers = this.keys.get(key)
     const workers = [...(this.keys.get(endpointKey(routeKey))?.keys() ?? [])]
-    if (marked === undefined || !workers.every((id) => marked.has(id))) {
-      if (this.tcp.delete(routeKey)) this.announcer.withdraw(key)
-    } else if (!this.tcp.has(routeKey)) {
-      this.tcp.add(routeKey)
+    if (tcpWorkers === undefined || !workers.every((id) => tcpWorkers.has(id))) {
+      if (this.tcpEndpoints.delete(routeKey)) this.announcer.withdraw(key)
+    } else if (!this.tcpEndpoints.has(routeKey)) {
+      this.tcpEndpoints.add(routeKey)
       this.announcer.advertise(key, 'true')
     }
   }

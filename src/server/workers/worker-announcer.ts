@@ -10,22 +10,22 @@ import type { KeyChange } from './worker-messages.ts'
  */
 export class WorkerAnnouncer implements Announcer {
   private readonly table: ClusterTable
-  private readonly tell: (changes: readonly KeyChange[]) => void
-  private changes = new Map<string, KeyChange>()
+  private readonly send: (pending: readonly KeyChange[]) => void
+  private pending = new Map<string, KeyChange>()
 
-  constructor(table: ClusterTable, tell: (changes: readonly KeyChange[]) => void) {
+  constructor(table: ClusterTable, send: (changes: readonly KeyChange[]) => void) {
     this.table = table
-    this.tell = tell
+    this.send = send
   }
 
   advertise(key: string, value: string): void {
-    this.table.upserted(this.table.localNode.id, key, value, performance.now())
-    this.change({ key, value })
+    this.table.upsertKey(this.table.localNode.id, key, value, performance.now())
+    this.enqueue({ key, value })
   }
 
   withdraw(key: string): void {
-    this.table.deleted(this.table.localNode.id, key, performance.now())
-    this.change({ key })
+    this.table.deleteKey(this.table.localNode.id, key, performance.now())
+    this.enqueue({ key })
   }
 
   advertiseEndpoint(routeKey: RouteKey, upstreamCount: number): void {
@@ -39,14 +39,14 @@ export class WorkerAnnouncer implements Announcer {
     else this.advertise(hostKey(host), routeKey)
   }
 
-  private change(change: KeyChange): void {
-    if (this.changes.size === 0) queueMicrotask(() => this.flush())
-    this.changes.set(change.key, change)
+  private enqueue(change: KeyChange): void {
+    if (this.pending.size === 0) queueMicrotask(() => this.flush())
+    this.pending.set(change.key, change)
   }
 
   private flush(): void {
-    const changes = [...this.changes.values()]
-    this.changes = new Map()
-    this.tell(changes)
+    const changes = [...this.pending.values()]
+    this.pending = new Map()
+    this.send(changes)
   }
 }

@@ -1,6 +1,6 @@
 import { errorCode } from '../../std/errors.ts'
-import { READ_MS } from '../../workers/worker-channel.ts'
-import type { ConnectionTaker } from './connection-dispatch.ts'
+import { READ_TIMEOUT_MS } from '../../workers/worker-channel.ts'
+import type { ConnectionReceiver } from './connection-dispatcher.ts'
 import type { PrimaryMethods, WorkerLoad, WorkerMethods } from './worker-messages.ts'
 import type { WorkerProcess } from '../../workers/worker-process.ts'
 
@@ -10,7 +10,7 @@ export interface Worker {
   /** Unix socket on which the worker accepts relay sessions from other workers. */
   readonly path: string
   readonly process: WorkerProcess<WorkerMethods, PrimaryMethods>
-  readonly taker: ConnectionTaker
+  readonly receiver: ConnectionReceiver
   /** Settings generation. Incremented whenever a setting changes that requires new workers. */
   readonly version: number
   /**
@@ -59,8 +59,8 @@ export class WorkerGroup {
 
   get load(): WorkerLoad {
     const loads = Array.from(this.workers.values(), ({ load }) => load)
-    const total = (valueOf: (load: WorkerLoad) => number): number =>
-      loads.reduce((sum, load) => sum + valueOf(load), 0)
+    const total = (getValue: (load: WorkerLoad) => number): number =>
+      loads.reduce((sum, load) => sum + getValue(load), 0)
     return {
       requests: total((load) => load.requests),
       streams: total((load) => load.streams),
@@ -72,20 +72,22 @@ export class WorkerGroup {
   }
 
   /** Splits `count` tunnels among the workers in proportion to their non-draining tunnels. */
-  *portions(count: number): Generator<readonly [Worker, number]> {
-    const { stayingTunnels: all } = this.load
-    let left = count
+  *apportion(count: number): Generator<readonly [Worker, number]> {
+    const { stayingTunnels: totalTunnels } = this.load
+    let remaining = count
     for (const worker of this.workers.values()) {
-      const wanted = Math.ceil((count * worker.load.stayingTunnels) / Math.max(1, all))
-      const portion = Math.min(left, wanted)
+      const proportional = Math.ceil(
+        (count * worker.load.stayingTunnels) / Math.max(1, totalTunnels),
+      )
+      const portion = Math.min(remaining, proportional)
       if (portion > 0) yield [worker, portion]
-      left -= portion
+      remaining -= portion
     }
   }
 
-  tell<Name extends keyof WorkerMethods>(call: Name, body: Body<Name>, except = ''): void {
+  notify<Name extends keyof WorkerMethods>(call: Name, body: Body<Name>, exceptId = ''): void {
     for (const { id, process } of this.workers.values()) {
-      if (id !== except) process.channel.tell(call, body as never)
+      if (id !== exceptId) process.channel.notify(call, body as never)
     }
   }
 
@@ -93,27 +95,29 @@ export class WorkerGroup {
    * Calls a method on every worker and returns the results. Workers that die are left out, and any
    * other failure rejects.
    */
-  async ask<Name extends keyof WorkerMethods>(
+  async request<Name extends keyof WorkerMethods>(
     call: Name,
     body: Body<Name>,
-    withinMs?: number,
+    timeoutMs?: number,
   ): Promise<Result<Name>[]> {
-    const ask = async ({ process }: Worker): Promise<Result<Name>> =>
-      (await process.channel.ask(call, body as never, withinMs)) as Result<Name>
-    return fulfilled<Result<Name>>(Array.from(this.workers.values(), ask))
+    const requestOne = async ({ process }: Worker): Promise<Result<Name>> =>
+      (await process.channel.request(call, body as never, timeoutMs)) as Result<Name>
+    return collectResults<Result<Name>>(Array.from(this.workers.values(), requestOne))
   }
 
   /** Returns the metrics of each worker that responds in time, by worker id. */
   async metrics(): Promise<ReadonlyMap<string, Result<'metrics'>>> {
-    const ask = async ({ id, process }: Worker) =>
-      [id, await process.channel.ask('metrics', null, READ_MS)] as const
-    const results = await Promise.allSettled(Array.from(this.workers.values(), ask))
-    return new Map(results.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : [])))
+    const requestOne = async ({ id, process }: Worker) =>
+      [id, await process.channel.request('metrics', null, READ_TIMEOUT_MS)] as const
+    const results = await Promise.allSettled(Array.from(this.workers.values(), requestOne))
+    return new Map(
+      results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : [])),
+    )
   }
 }
 
 /** Awaits all promises and returns their values, skipping calls whose worker died. */
-async function fulfilled<Value>(promises: readonly Promise<Value>[]): Promise<Value[]> {
+async function collectResults<Value>(promises: readonly Promise<Value>[]): Promise<Value[]> {
   const results = await Promise.allSettled(promises)
   return results.flatMap((result) => {
     if (result.status === 'fulfilled') return [result.value]

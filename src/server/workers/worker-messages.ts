@@ -4,8 +4,8 @@ import type { PortName, SharedPort } from '../limits/node-limits.ts'
 import type { PeerEvent } from '../membership/membership-events.ts'
 import type { SharedRecord } from '../records/record.ts'
 import type { CallResponse, CallPreamble } from '../rpc/call-handlers.ts'
-import type { TenantUse } from '../tenants/quotas.ts'
-import type { ListenerName } from '../tunnels/expected-listeners.ts'
+import type { ProcessUsage } from '../tenants/quotas.ts'
+import type { ListenerRef } from '../tunnels/expected-listeners.ts'
 import type { NodeRedial } from '../tunnels/tunnel-set.ts'
 
 /** A change to a gossip key that a worker advertises. An undefined value withdraws the key. */
@@ -21,7 +21,7 @@ export type TableChange =
   | { readonly type: 'worker'; readonly id: string; readonly path: string }
 
 /** Everything a worker needs to start. */
-export interface WorkerOrders {
+export interface WorkerStartOptions {
   /** The worker's settings (see server/node/pool-traffic.ts). */
   readonly settings: object
   readonly nodeId: string
@@ -55,7 +55,7 @@ export interface WorkerLoad {
 }
 
 /** A connection that the primary process accepted and hands to a worker. */
-export interface HandedConnection {
+export interface ConnectionHandoff {
   readonly id: number
   readonly port: SharedPort
   /** Name of the TCP port it arrived on (proxy/tcp-ports.ts), which counts as the proxy port. */
@@ -72,7 +72,7 @@ interface ProcessCall {
   readonly body: unknown
 }
 
-export interface WorkerDeparture {
+export interface WorkerShutdownOptions {
   readonly hasOthers: boolean
   readonly withinMs: number
 }
@@ -80,18 +80,18 @@ export interface WorkerDeparture {
 /** The IPC methods that the primary process calls on a worker. */
 export interface WorkerMethods {
   /** Initializes the worker. It can accept connections once this resolves. */
-  begin(orders: WorkerOrders): Promise<void>
+  begin(options: WorkerStartOptions): Promise<void>
   /** Hands over a connection. The socket is attached unless the client has already disconnected. */
-  take(connection: HandedConnection): void
+  take(connection: ConnectionHandoff): void
   tableChanged(changes: readonly TableChange[]): void
   recordsChanged(records: readonly SharedRecord[]): void
   /** Reports the other workers' combined quota usage for these tenants. */
-  tenantsUsed(usage: readonly TenantUse[]): void
+  tenantsUsed(usage: readonly ProcessUsage[]): void
   reload(settings: object): void
   /** Reports that another worker has banned a client IP. */
   banned(ban: PortBan): void
   /** Reports that another worker asked these listeners to reconnect, so they may arrive here. */
-  listenersAsked(listeners: readonly ListenerName[]): void
+  listenersAsked(listeners: readonly ListenerRef[]): void
   /**
    * Drains the worker's clients and listeners to the other workers. Resolves when none remain, or
    * after `withinMs` at the latest.
@@ -106,10 +106,10 @@ export interface WorkerMethods {
    */
   leave(body: null): void
   stay(body: null): void
-  redial(why: NodeRedial): void
-  moveListeners(departure: WorkerDeparture): void
+  redial(request: NodeRedial): void
+  moveListeners(options: WorkerShutdownOptions): void
   finishRequests(body: null): Promise<void>
-  sendListenersAway(departure: WorkerDeparture): Promise<void>
+  sendListenersAway(options: WorkerShutdownOptions): Promise<void>
   cut(body: null): void
   close(body: null): Promise<void>
   /** Exits the worker process. */
@@ -129,9 +129,9 @@ export interface PrimaryMethods {
   banned(ban: PortBan): void
   loaded(load: WorkerLoad): void
   /** Reports the tenants whose usage in this worker has changed. */
-  tenantsUsed(usage: readonly TenantUse[]): void
+  tenantsUsed(usage: readonly ProcessUsage[]): void
   /** Reports that this worker asked these listeners to reconnect, to this node or another. */
-  listenersAsked(listeners: readonly ListenerName[]): void
+  listenersAsked(listeners: readonly ListenerRef[]): void
   /** Runs an RPC that the worker sends to its own node. */
   call(call: ProcessCall): Promise<unknown>
   /** Forwards an RPC received from another node. */

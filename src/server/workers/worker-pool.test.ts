@@ -3,12 +3,12 @@ import { connect, createServer } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { RecordingLogger } from '../../../test/support/recording-logger.ts'
 import { EventBus } from '../events/event-bus.ts'
-import { WorkerPool, type PoolNode } from './worker-pool.ts'
+import { WorkerPool, type WorkerPoolDeps } from './worker-pool.ts'
 import { eventually } from '../../../test/support/eventually.ts'
 
 /** The pool with real processes, which run a few lines in place of a worker. */
 
-const NODE: PoolNode = {
+const NODE: WorkerPoolDeps = {
   nodeId: 'n1',
   announcer: { advertise() {}, withdraw() {}, advertiseEndpoint() {}, advertiseHost() {} },
   events: new EventBus('n1'),
@@ -16,7 +16,7 @@ const NODE: PoolNode = {
   calls: { respond: async () => ({ result: null }) },
   settings: () => ({}),
   records: () => [],
-  hourEnded() {},
+  hourEndCallback() {},
   syncAsked: (socket) => socket.destroy(),
   isLeaving: () => false,
   graceMs: () => 1_000,
@@ -65,7 +65,7 @@ test('WorkerPool: stays unchanged if a worker cannot start with new settings', a
     if (call === 'end') process.exit(0)
   })`)
   await pool.start(NODE)
-  await expect(pool.tryOut({ isBad: true })).rejects.toThrow('the process ended before')
+  await expect(pool.startCanary({ isBad: true })).rejects.toThrow('the process ended before')
   await pool.replaceOld()
   expect(Array.from(pool.workers.all(), ({ version }) => version)).toEqual([0, 0])
   expect(logger.messages).toEqual(['worker started', 'worker started'])
@@ -74,7 +74,7 @@ test('WorkerPool: stays unchanged if a worker cannot start with new settings', a
 test('WorkerPool: a call to an unresponsive worker times out', async () => {
   const { pool } = poolOf(beginning(''))
   await pool.start(NODE)
-  await expect(pool.workers.ask('metrics', null, 1)).rejects.toMatchObject({ code: 'timeout' })
+  await expect(pool.workers.request('metrics', null, 1)).rejects.toMatchObject({ code: 'timeout' })
 })
 
 test('WorkerPool: kills an unresponsive worker when the grace period expires', async () => {
@@ -82,8 +82,8 @@ test('WorkerPool: kills an unresponsive worker when the grace period expires', a
   const { pool } = poolOf(beginning('setInterval(() => process.send({ id: 0 }), 100)'))
   await pool.start(NODE)
   pool.leave()
-  const closed = pool.workers.ask('close', null)
-  pool.cut()
+  const closed = pool.workers.request('close', null)
+  pool.abort()
   expect(await closed).toEqual([])
 })
 

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import type { Logger } from '../../log/logger.ts'
 import { assert } from '../../std/assert.ts'
 import { describeError } from '../../std/errors.ts'
-import { WorkerProcess, type WorkerEnd, type WorkerProgram } from '../../workers/worker-process.ts'
+import { WorkerProcess, type WorkerExit, type WorkerProgram } from '../../workers/worker-process.ts'
 import { WorkerSupervisor } from '../../workers/worker-supervisor.ts'
 import type { CallHandlers } from '../rpc/call-handlers.ts'
 import type { EventBus } from '../events/event-bus.ts'
@@ -14,13 +14,13 @@ import type { NodeLimits } from '../limits/node-limits.ts'
 import type { PeerEvent } from '../membership/membership-events.ts'
 import type { Announcer } from '../membership/membership.ts'
 import type { SharedRecord } from '../records/record.ts'
-import { ConnectionDispatch, type ConnectionTaker } from './connection-dispatch.ts'
+import { ConnectionDispatcher, type ConnectionReceiver } from './connection-dispatcher.ts'
 import { MergedKeys } from './merged-keys.ts'
-import { QuotaUse } from './quota-use.ts'
-import { makeSocketFolder } from './socket-folder.ts'
+import { QuotaUsage } from './quota-usage.ts'
+import { createSocketDir } from './socket-dir.ts'
 import { NO_LOAD, WorkerGroup, type Worker } from './worker-group.ts'
 import type { KeyChange, PrimaryMethods, TableChange, WorkerMethods } from './worker-messages.ts'
-import { WorkerRoll } from './worker-roll.ts'
+import { RollingRestart } from './rolling-restart.ts'
 
 export interface WorkerPoolOptions {
   readonly count: number
@@ -29,7 +29,7 @@ export interface WorkerPoolOptions {
 }
 
 /** The components of the primary process that the worker pool depends on. */
-export interface PoolNode {
+export interface WorkerPoolDeps {
   readonly nodeId: string
   readonly ticketSecret: string
   readonly announcer: Announcer
@@ -48,10 +48,10 @@ export interface PoolNode {
 }
 
 /** How long an exiting worker may take to flush its log and spans. */
-const END_MS = 5_000
+const EXIT_TIMEOUT_MS = 5_000
 
 /** How long a worker may take to abort in-flight traffic once the grace period has expired. */
-const CUT_MS = 2_000
+const ABORT_TIMEOUT_MS = 2_000
 
 /**
  * Manages a node's workers from the primary process. Starts and replaces them, hands them
@@ -66,25 +66,25 @@ export class WorkerPool {
   /** The running workers. */
   readonly workers = new WorkerGroup()
   private readonly options: WorkerPoolOptions
-  private readonly dispatch = new ConnectionDispatch()
+  private readonly dispatcher = new ConnectionDispatcher()
   private readonly supervisor: WorkerSupervisor
-  private readonly peers = new PeerFacts()
-  private readonly use = new QuotaUse()
+  private readonly peers = new PeerSnapshot()
+  private readonly quotaUsage = new QuotaUsage()
   private readonly gossipStreams: Server
-  private readonly roll: WorkerRoll
-  private readonly processEnded: ((id: string) => void)[] = []
-  private readonly processLeaving: (() => Promise<void>)[] = []
-  private node: PoolNode | undefined
+  private readonly rollingRestart: RollingRestart
+  private readonly exitCallbacks: ((id: string) => void)[] = []
+  private readonly retireCallbacks: (() => Promise<void>)[] = []
+  private node: WorkerPoolDeps | undefined
   private keys: MergedKeys | undefined
-  private folder = ''
+  private socketDir = ''
   private version = 0
-  isEnding = false
+  isShuttingDown = false
 
   constructor(options: WorkerPoolOptions) {
     this.options = options
     this.supervisor = new WorkerSupervisor(options.logger)
     this.gossipStreams = createServer((socket) => this.node?.syncAsked(socket))
-    this.roll = new WorkerRoll(this, options.logger)
+    this.rollingRestart = new RollingRestart(this, options.logger)
   }
 
   get count(): number {
@@ -97,15 +97,15 @@ export class WorkerPool {
   }
 
   /** The callback that hands an accepted connection to a worker (see limits/node-limits.ts). */
-  get take(): ConnectionDispatch['accept'] {
-    return this.dispatch.accept
+  get take(): ConnectionDispatcher['accept'] {
+    return this.dispatcher.accept
   }
 
   /** Starts all workers. Resolves when they are ready, and rejects if any fails to start. */
-  async start(node: PoolNode): Promise<void> {
+  async start(node: WorkerPoolDeps): Promise<void> {
     this.node = node
     this.keys = new MergedKeys(node.announcer)
-    this.folder = await makeSocketFolder()
+    this.socketDir = await createSocketDir()
     await once(this.gossipStreams.listen(this.gossipPath), 'listening')
     await Promise.all(Array.from({ length: this.options.count }, async () => this.launch()))
   }
@@ -113,24 +113,24 @@ export class WorkerPool {
   /** Forwards a gossip event about another node to the workers. */
   peerChanged(event: PeerEvent): void {
     this.peers.apply(event)
-    this.workers.tell('tableChanged', [event])
+    this.workers.notify('tableChanged', [event])
   }
 
   /** Registers a callback that is called with the id of each worker that exits. */
-  onEnded(ended: (id: string) => void): void {
-    this.processEnded.push(ended)
+  onWorkerExit(callback: (id: string) => void): void {
+    this.exitCallbacks.push(callback)
   }
 
   /** Registers a callback that is awaited before a retiring worker exits. */
-  onLeaving(leaving: () => Promise<void>): void {
-    this.processLeaving.push(leaving)
+  onWorkerRetire(callback: () => Promise<void>): void {
+    this.retireCallbacks.push(callback)
   }
 
   /**
    * Starts one worker with new settings as a canary. The caller then replaces the others with
    * `replaceOld`. Rejects, leaving everything unchanged, if the worker fails to start.
    */
-  async tryOut(settings: object): Promise<void> {
+  async startCanary(settings: object): Promise<void> {
     // The pool has not been started yet.
     if (this.node === undefined) return
     await this.launch({ settings, version: this.version + 1 })
@@ -139,38 +139,38 @@ export class WorkerPool {
 
   /** Replaces, one at a time, the workers started before the last `startCanary`. */
   async replaceOld(): Promise<void> {
-    await this.roll.run(() => this.version)
+    await this.rollingRestart.run(() => this.version)
   }
 
   /** Stops replacing workers that exit. */
   leave(): void {
-    this.isEnding = true
-    if (this.workers.isEmpty) this.dispatch.close()
+    this.isShuttingDown = true
+    if (this.workers.isEmpty) this.dispatcher.close()
   }
 
   /**
    * Aborts in-flight traffic and queued connections. Kills any worker that does not comply in time.
    */
-  cut(): void {
+  abort(): void {
     for (const { process } of this.workers.all()) {
-      process.channel.ask('cut', null, CUT_MS).catch(() => process.kill())
+      process.channel.request('cut', null, ABORT_TIMEOUT_MS).catch(() => process.kill())
     }
-    this.dispatch.close()
+    this.dispatcher.close()
   }
 
   /** Stops all workers and waits for them to exit. */
   async end(): Promise<void> {
     this.leave()
-    this.workers.tell('end', null)
+    this.workers.notify('end', null)
     const processes = Array.from(this.workers.all(), ({ process }) => process)
-    await Promise.all(processes.map(async (process) => process.endedWithin(END_MS)))
-    this.dispatch.close()
+    await Promise.all(processes.map(async (process) => process.waitForExit(EXIT_TIMEOUT_MS)))
+    this.dispatcher.close()
     this.gossipStreams.close()
-    await rm(this.folder, { recursive: true, force: true })
+    await rm(this.socketDir, { recursive: true, force: true })
   }
 
   private get gossipPath(): string {
-    return join(this.folder, 'gossip')
+    return join(this.socketDir, 'gossip')
   }
 
   /** Starts a worker. If it fails to initialize, kills its process and rejects. */
@@ -183,31 +183,31 @@ export class WorkerPool {
     assert(node !== undefined && settings !== undefined, 'the pool has started')
     const { program, logger } = this.options
     const id = randomBytes(8).toString('hex')
-    const path = join(this.folder, id)
+    const path = join(this.socketDir, id)
     const process = new WorkerProcess<WorkerMethods, PrimaryMethods>(
       program,
-      this.methodsFor(id, node),
+      this.buildIpcMethods(id, node),
       (lines) => logger.writeLines(lines),
     )
     const { channel } = process
-    const taker: ConnectionTaker = {
-      take: (connection, socket) => channel.tell('take', connection, socket),
+    const receiver: ConnectionReceiver = {
+      take: (connection, socket) => channel.notify('take', connection, socket),
       roundTrip: async () => channel.roundTrip(),
     }
     const worker: Worker = {
       id,
       path,
       process,
-      taker,
+      receiver,
       version,
       isRetiring: false,
       load: NO_LOAD,
     }
-    void process.ended.then((end) => this.ended(worker, end, isReplacement))
+    void process.ended.then((exit) => this.handleExit(worker, exit, isReplacement))
     const { nodeId, ticketSecret, records } = node
     try {
-      const orders = { nodeId, ticketSecret, count: this.count, path, gossipPath: this.gossipPath }
-      await channel.ask('begin', { ...orders, settings, isLeaving: node.isLeaving() })
+      const options = { nodeId, ticketSecret, count: this.count, path, gossipPath: this.gossipPath }
+      await channel.request('begin', { ...options, settings, isLeaving: node.isLeaving() })
     } catch (error) {
       process.kill()
       throw error
@@ -215,73 +215,77 @@ export class WorkerPool {
     logger.info('worker started', { worker: id, pid: process.pid })
     // These lines run synchronously, so the state is consistent, and the worker receives the
     // messages in this order.
-    this.workers.tell('tableChanged', [{ type: 'worker', id, path }])
-    channel.tell('tableChanged', [...this.tableFor()])
-    channel.tell('recordsChanged', records())
-    channel.tell('tenantsUsed', this.use.without(id, this.use.tenantIds))
+    this.workers.notify('tableChanged', [{ type: 'worker', id, path }])
+    channel.notify('tableChanged', [...this.initialTableChanges()])
+    channel.notify('recordsChanged', records())
+    channel.notify('tenantsUsed', this.quotaUsage.sumExcluding(id, this.quotaUsage.tenantIds))
     this.workers.add(worker)
-    this.dispatch.add(taker)
+    this.dispatcher.add(receiver)
   }
 
   /** Drains a worker to the other workers and waits for it to exit. */
   async retire(worker: Worker): Promise<void> {
-    const { taker, process } = worker
+    const { receiver, process } = worker
     const { channel } = process
     worker.isRetiring = true
-    this.dispatch.leave(taker)
+    this.dispatcher.leave(receiver)
     // Release the worker's quota usage now, so that its listeners do not hit their tenant's limits
     // when they reconnect.
-    this.tellUse(worker.id, this.use.remove(worker.id))
+    this.broadcastUsage(worker.id, this.quotaUsage.remove(worker.id))
     const graceMs = this.node?.graceMs() ?? 0
     try {
-      await channel.ask('retire', graceMs, graceMs + END_MS)
-      for (const leaving of this.processLeaving) await leaving()
-      channel.tell('end', null)
+      await channel.request('retire', graceMs, graceMs + EXIT_TIMEOUT_MS)
+      for (const callback of this.retireCallbacks) await callback()
+      channel.notify('end', null)
     } catch {
       process.kill()
     }
-    await process.endedWithin(END_MS)
+    await process.waitForExit(EXIT_TIMEOUT_MS)
   }
 
   /** Notifies the other workers that one worker's usage for these tenants has changed. */
-  private tellUse(workerId: string, tenantIds: readonly string[]): void {
+  private broadcastUsage(workerId: string, tenantIds: readonly string[]): void {
     if (tenantIds.length === 0) return
     for (const { id, process } of this.workers.all()) {
-      if (id !== workerId) process.channel.tell('tenantsUsed', this.use.without(id, tenantIds))
+      if (id !== workerId)
+        process.channel.notify('tenantsUsed', this.quotaUsage.sumExcluding(id, tenantIds))
     }
   }
 
-  private methodsFor(id: string, node: PoolNode): PrimaryMethods {
+  private buildIpcMethods(id: string, node: WorkerPoolDeps): PrimaryMethods {
     const { events, limits, calls } = node
-    const act = (change: (worker: Worker) => void): void => {
+    const withWorker = (action: (worker: Worker) => void): void => {
       const worker = this.workers.get(id)
-      if (worker !== undefined) change(worker)
+      if (worker !== undefined) action(worker)
     }
     return {
-      taken: (connection) => act(({ taker }) => this.dispatch.taken(taker, connection)),
-      moved: (connection) => act(({ taker }) => this.dispatch.moved(taker, connection)),
-      ended: (connections) => act(({ taker }) => this.dispatch.ended(taker, connections)),
+      taken: (connection) =>
+        withWorker(({ receiver }) => this.dispatcher.confirmHandoff(receiver, connection)),
+      moved: (connection) =>
+        withWorker(({ receiver }) => this.dispatcher.markAsTunnel(receiver, connection)),
+      ended: (connections) =>
+        withWorker(({ receiver }) => this.dispatcher.recordClosed(receiver, connections)),
       keysChanged: (changes) => {
         this.keys?.change(id, changes)
-        const news = changes.map((change) => tableChangeOf(id, change))
-        this.workers.tell('tableChanged', news, id)
+        const tableChanges = changes.map((change) => toTableChange(id, change))
+        this.workers.notify('tableChanged', tableChanges, id)
       },
       happened: (event) => void events.emit(event),
       banned: (ban) => {
         limits.ban(ban.port, ban.address)
         // Only workers see the client IPs reported by proxies, so they must enforce the ban too.
-        this.workers.tell('banned', ban, id)
+        this.workers.notify('banned', ban, id)
       },
       loaded: (load) =>
-        act((worker) => {
+        withWorker((worker) => {
           worker.load = load
-          void this.dispatch.recover(worker.taker)
+          void this.dispatcher.recover(worker.receiver)
         }),
       tenantsUsed: (usage) =>
-        act((worker) => {
-          if (!worker.isRetiring) this.tellUse(id, this.use.change(id, usage))
+        withWorker((worker) => {
+          if (!worker.isRetiring) this.broadcastUsage(id, this.quotaUsage.update(id, usage))
         }),
-      listenersAsked: (listeners) => this.workers.tell('listenersAsked', listeners, id),
+      listenersAsked: (listeners) => this.workers.notify('listenersAsked', listeners, id),
       call: async ({ name, body }) => calls.run(name, body, { nodeId: node.nodeId }),
       nodeCalled: async ({ call, body }) => calls.respond(call, body),
     }
@@ -291,21 +295,25 @@ export class WorkerPool {
    * Handles a worker exit. `isReplacement` means that the worker replaced one that died, in which
    * case it is restarted even if it never became ready.
    */
-  private ended({ id, taker, isRetiring }: Worker, end: WorkerEnd, isReplacement: boolean): void {
+  private handleExit(
+    { id, receiver, isRetiring }: Worker,
+    exit: WorkerExit,
+    isReplacement: boolean,
+  ): void {
     const { logger } = this.options
-    const hasServed = this.workers.remove(id)
-    if (hasServed) {
-      this.dispatch.remove(taker)
+    const wasReady = this.workers.remove(id)
+    if (wasReady) {
+      this.dispatcher.remove(receiver)
       this.keys?.remove(id)
-      this.tellUse(id, this.use.remove(id))
-      this.workers.tell('tableChanged', [{ type: 'expired', id }])
-      for (const ended of this.processEnded) ended(id)
+      this.broadcastUsage(id, this.quotaUsage.remove(id))
+      this.workers.notify('tableChanged', [{ type: 'expired', id }])
+      for (const callback of this.exitCallbacks) callback(id)
     }
-    if (this.isEnding && this.workers.isEmpty) this.dispatch.close()
+    if (this.isShuttingDown && this.workers.isEmpty) this.dispatcher.close()
     // Do not retry a worker that failed at startup or with new settings, since it would fail again.
-    if (this.isEnding || isRetiring || (!hasServed && !isReplacement)) return
-    this.supervisor.died(id, end, () => {
-      if (this.isEnding) return
+    if (this.isShuttingDown || isRetiring || (!wasReady && !isReplacement)) return
+    this.supervisor.onWorkerDied(id, exit, () => {
+      if (this.isShuttingDown) return
       this.launch({ isReplacement: true }).catch((error: unknown) => {
         logger.error('worker cannot begin', { reason: describeError(error) })
       })
@@ -313,14 +321,14 @@ export class WorkerPool {
   }
 
   /** Yields the changes that initialize a new worker's routing table. */
-  private *tableFor(): Generator<TableChange> {
+  private *initialTableChanges(): Generator<TableChange> {
     yield* this.peers.events()
     for (const { id, path } of this.workers.all()) yield { type: 'worker', id, path }
     yield* this.keys?.tableChanges() ?? []
   }
 }
 
-function tableChangeOf(id: string, { key, value }: KeyChange): TableChange {
+function toTableChange(id: string, { key, value }: KeyChange): TableChange {
   return value === undefined ? { type: 'deleted', id, key } : { type: 'upserted', id, key, value }
 }
 
@@ -331,7 +339,7 @@ interface Peer {
 }
 
 /** Stores the gossiped state of other nodes, to initialize the routing table of a new worker. */
-class PeerFacts {
+class PeerSnapshot {
   private readonly peers = new Map<string, Peer>()
 
   apply(event: PeerEvent): void {

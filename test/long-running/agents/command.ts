@@ -6,7 +6,10 @@ import { chromium } from 'playwright-core'
 import { PikoProcess } from '../../../src/cli/test-cluster/piko-process.ts'
 import { listen } from '../../../src/sdk/index.ts'
 import { AGENT } from '../../../src/server/features/agents/agent-record.ts'
-import { LAST_SEEN, listenerText } from '../../../src/server/features/agents/directory/last-seen.ts'
+import {
+  LAST_SEEN,
+  encodeListener,
+} from '../../../src/server/features/agents/directory/last-seen.ts'
 import type { CampaignCommand, Flags } from '../command.ts'
 import { PIKO } from '../soak/fleet.ts'
 
@@ -92,7 +95,7 @@ function stock(folder: string, count: number): void {
       version: '0.3.0',
       platform: 'linux-arm64',
       address: `10.${i >> 16}.${(i >> 8) & 255}.${i & 255}`,
-      listeners: endpoints.map((id) => listenerText(id, { site: `site-${i % 100}` })),
+      listeners: endpoints.map((id) => encodeListener(id, { site: `site-${i % 100}` })),
     }
     const version = { key, counter: nowMs, nodeId: 'n1' }
     return [
@@ -117,7 +120,7 @@ async function startNode(folder: string, id: string, more: readonly string[]): P
   ].map((flag) => `--${flag}`)
   const startMs = performance.now()
   const program = new PikoProcess(id, [process.execPath, PIKO, 'server', ...flags])
-  const ports = (await program.logged('node started')).fields as Record<string, number>
+  const ports = (await program.waitForMessage('node started')).fields as Record<string, number>
   const node = { program, ports, url: `http://127.0.0.1:${ports['admin-port']}` }
   const seconds = ((performance.now() - startMs) / 1_000).toFixed(1)
   console.log(`${id} is ready after ${seconds} s, with ${await memoryText(node)}`)

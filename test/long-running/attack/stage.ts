@@ -101,7 +101,7 @@ export class Stage {
       shutdown: { delay: '0s' },
     })
     this.nodes.push(node)
-    await node.logged('node started')
+    await node.waitForMessage('node started')
   }
 
   private async startAgents(): Promise<void> {
@@ -147,7 +147,7 @@ export class Stage {
     const connect = { url: `http://127.0.0.1:${this.services.ports[name]}`, tunnels: 1 }
     const agent = this.run(name, piko, ['agent', 'start'], { listeners, connect })
     this.agents.push(agent)
-    await agent.logged('connected', listeners.length)
+    await agent.waitForMessage('connected', listeners.length)
     agent.onLine(({ fields: { msg, reason } }) => {
       if (msg === 'disconnected') this.harm.add(`${name} lost a tunnel: ${String(reason)}`)
       // A tunnel that ended in an orderly way shows only by its successor.

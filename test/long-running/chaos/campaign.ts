@@ -1,6 +1,6 @@
 import { Agent as HttpAgent } from 'node:http'
 import { Agent } from '../../../src/agent/agent.ts'
-import { agentHttpConfig, httpAgent } from '../../../src/agent/settings.ts'
+import { agentHttpConfig, fromHttpConfig } from '../../../src/agent/settings.ts'
 import type { AgentConfig } from '../../../src/agent/settings.ts'
 import { loadConfig } from '../../../src/config/read/load-config.ts'
 import { openLog } from '../../../src/log/json-logger.ts'
@@ -18,7 +18,7 @@ export interface CampaignOptions {
   /** Requests in flight at once. */
   readonly clients: number
   /** Called before each request: whether to continue. */
-  readonly goesOn: (requests: number) => boolean
+  readonly shouldContinue: (requests: number) => boolean
 }
 
 export interface CampaignReport {
@@ -97,11 +97,11 @@ const AGENT_FLAGS = [
 function agentSettings(upstreamPort: number, servicePort: number): AgentConfig {
   const url = `--connect.url=http://127.0.0.1:${upstreamPort}`
   const config = loadConfig(agentHttpConfig, { argv: [url, ...AGENT_FLAGS] })
-  return httpAgent(config, [{ endpointId: ENDPOINT, addr: `127.0.0.1:${servicePort}` }])
+  return fromHttpConfig(config, [{ endpointId: ENDPOINT, addr: `127.0.0.1:${servicePort}` }])
 }
 
 async function sendTraffic(
-  { clients, goesOn }: CampaignOptions,
+  { clients, shouldContinue }: CampaignOptions,
   port: number,
   random: Random,
 ): Promise<Record<Verdict, number>> {
@@ -109,7 +109,7 @@ async function sendTraffic(
   const agent = new HttpAgent({ keepAlive: true, maxSockets: clients })
   let requests = 0
   const client = async (): Promise<void> => {
-    while (goesOn(requests)) {
+    while (shouldContinue(requests)) {
       requests += 1
       verdicts[await checkedRequest({ port, endpointId: ENDPOINT, random, agent })] += 1
     }

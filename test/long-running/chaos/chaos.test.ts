@@ -6,7 +6,7 @@ test('chaos: connections that fail at any byte cause no leaks and no wrong respo
   const report = await runCampaign({
     seed: SEED,
     clients: 16,
-    goesOn: (requests) => requests < 1_000,
+    shouldContinue: (requests) => requests < 1_000,
   })
   expect(report.verdicts.wrong).toBe(0)
   expect(report.leftovers).toEqual({ requests: 0, streams: 0, exchanges: 0 })

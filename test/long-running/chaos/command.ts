@@ -26,7 +26,7 @@ async function run(flags: Flags): Promise<boolean> {
   const report = await runCampaign({
     seed,
     clients: 24,
-    goesOn: (requests) => {
+    shouldContinue: (requests) => {
       sent = requests
       return performance.now() < deadlineMs
     },

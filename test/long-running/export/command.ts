@@ -5,7 +5,7 @@ import { loadavg, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { PikoProcess } from '../../../src/cli/test-cluster/piko-process.ts'
-import { listenerText } from '../../../src/server/features/agents/directory/last-seen.ts'
+import { encodeListener } from '../../../src/server/features/agents/directory/last-seen.ts'
 import { sealBackup } from '../../support/backup-file.ts'
 import type { CampaignCommand, Flags } from '../command.ts'
 import { PIKO } from '../soak/fleet.ts'
@@ -110,7 +110,7 @@ async function runAtNode(
   const collects = ['--expose-gc', '--require', join(folder, 'collect.cjs')]
   const node = new PikoProcess('node', [process.execPath, ...collects, piko, 'server', ...flags])
   try {
-    const { fields } = await node.logged('node started')
+    const { fields } = await node.waitForMessage('node started')
     const url = `http://127.0.0.1:${Number(fields['admin-port'])}`
     const startBytes = await endOfStart(node.pid as number)
     const [cpuBeforeUs, startMs] = [await cpuUsOf(url), performance.now()]
@@ -168,7 +168,7 @@ function recordOf(index: number): object {
   }
   if (place < 8) {
     const seen = { atMs, version: '0.3.0', platform: 'linux-arm64', address: '10.0.0.1' }
-    const listeners = [listenerText(key, { site: `site-${index % 100}` })]
+    const listeners = [encodeListener(key, { site: `site-${index % 100}` })]
     return { kind: 'agent-sighting', ...version, value: { ...seen, listeners } }
   }
   if (place < 12) {

@@ -133,7 +133,7 @@ class PresenceTrial {
       const ports = await freePorts('proxy', 'upstream', 'admin', 'gossip')
       this.nodes.push({ id, ports, process: this.spawn(id, ports) })
     }
-    await Promise.all(this.nodes.map(async (node) => node.process.logged('node started')))
+    await Promise.all(this.nodes.map(async (node) => node.process.waitForMessage('node started')))
   }
 
   private spawn(id: string, ports: Node['ports']): PikoProcess {
@@ -235,7 +235,7 @@ class PresenceTrial {
   private async restart(): Promise<number> {
     const [first, node] = [this.nodes[0] as Node, this.nodes.at(-1) as Node]
     node.process = this.spawn(node.id, node.ports)
-    await node.process.logged('node started')
+    await node.process.waitForMessage('node started')
     await this.untilTotal('endpoints?state=online&limit=1', this.options.endpoints)
     const [known, again] = await Promise.all([this.history(first), this.history(node)])
     const isForgotten = (id: string, firstSeen: string): boolean => {

@@ -5,7 +5,7 @@ import { Exchange } from '../../../src/gossip/exchange.ts'
 import { LocalNode } from '../../../src/gossip/local-node.ts'
 import { NodeState, type StateDelta } from '../../../src/gossip/node-state.ts'
 import { Peer } from '../../../src/gossip/peer.ts'
-import { Rejoin } from '../../../src/gossip/rejoin.ts'
+import { RejoinScheduler } from '../../../src/gossip/rejoin-scheduler.ts'
 import { Tombstones } from '../../../src/gossip/tombstones.ts'
 import { Violation } from './checker.ts'
 import { packetsKeepTheirBudget } from './checkers/packet-budget.ts'
@@ -77,7 +77,7 @@ test('checkers: detect a forgotten tombstone', () => {
 })
 
 test('checkers: detect a dead node that a peer reports as alive without a new heartbeat', () => {
-  vi.spyOn(Peer.prototype, 'vouchedHeartbeat', 'get').mockImplementation(function vouch(
+  vi.spyOn(Peer.prototype, 'confirmedHeartbeat', 'get').mockImplementation(function vouch(
     this: Peer,
   ) {
     return Reflect.get(this, 'lastHeartbeat') as number
@@ -98,7 +98,7 @@ test('checkers: detect a gossip packet that is one byte over the size limit', ()
 
 test('Gossiper: fails an assertion on a packet that is one byte over the size limit', () => {
   plant(Exchange.prototype, 'packetRoom', (_exchange, packetRoom) => Number(packetRoom()) + 1)
-  expect(() => runSeed({ seed: 1 })).toThrow('packets stay within their budget')
+  expect(() => runSeed({ seed: 1 })).toThrow('a packet must not exceed packetBytesMax')
 })
 
 test("checkers: detect a gossip message that modifies the receiver's local keys", () => {
@@ -107,8 +107,8 @@ test("checkers: detect a gossip message that modifies the receiver's local keys"
 })
 
 test('checkers: detect a cluster that never tries to rejoin lost nodes', () => {
-  plant(Rejoin.prototype, 'dueAddresses', () => [])
-  plant(Rejoin.prototype, 'dueJoins', () => [])
+  plant(RejoinScheduler.prototype, 'dueAddresses', () => [])
+  plant(RejoinScheduler.prototype, 'dueJoins', () => [])
   expect(isCaughtBy('liveness', 3)).toBe(true)
 })
 

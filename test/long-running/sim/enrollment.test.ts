@@ -187,6 +187,6 @@ test('in a partitioned two-node cluster, the first voter keeps quorum, and the s
   await sim.run(15_000)
   expect([await ask(first), await ask(second)]).toEqual(['enrolled', MINORITY])
   first.node.end()
-  expect(await run.finish(second.node.majority.forgetAbsent())).toEqual([first.id])
+  expect(await run.finish(second.node.majority.removeAbsentMembers())).toEqual([first.id])
   expect(await ask(second)).toBe('enrolled')
 })

@@ -23,7 +23,7 @@ export class Histories {
     const history = this.byIncarnation.get(name) ?? { changes: [], versionsByKey: new Map() }
     this.byIncarnation.set(name, history)
     if (self.state.version === history.changes.length) return
-    for (const entry of self.state.after(history.changes.length)) {
+    for (const entry of self.state.entriesAfter(history.changes.length)) {
       history.changes[entry.version - 1] = entry
       const versions = history.versionsByKey.get(entry.key) ?? []
       history.versionsByKey.set(entry.key, versions)

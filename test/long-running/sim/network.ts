@@ -47,7 +47,7 @@ export class Network {
     lost: 0,
     duplicated: 0,
     heldBack: 0,
-    tooLarge: 0,
+    onTooLarge: 0,
   }
   private readonly queue: EventQueue
   private readonly random: Random
@@ -105,7 +105,7 @@ export class Network {
     this.counts.bytes += bytes.length
     this.watch.sent(from, to, bytes)
     const quality = this.qualityOf(from, to)
-    if (bytes.length > this.mtuBytes) this.counts.tooLarge += 1
+    if (bytes.length > this.mtuBytes) this.counts.onTooLarge += 1
     else if (this.isBlocked(from, to) || this.random() < quality.loss) this.counts.lost += 1
     else {
       this.deliver(from, to, bytes)

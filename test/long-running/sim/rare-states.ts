@@ -66,7 +66,7 @@ function watchPacket(bytes: Uint8Array, reached: (state: RareState) => void): vo
   }
   for (const { digestEntry: mention, delta } of nodeDeltas) {
     if (delta.to < mention.version) reached('a node delta was split across packets')
-    if (delta.from === 0 && delta.collected > 0) reached('a snapshot was sent in packets')
+    if (delta.from === 0 && delta.gcWatermark > 0) reached('a snapshot was sent in packets')
   }
 }
 
@@ -81,7 +81,7 @@ function watchStep(step: Step, reached: (state: RareState) => void, world: World
   if (counts.dropped > 0 && cause === 'packet') reached('a damaged packet was dropped')
   if (cause !== 'tick') return
   const isCutOff = [...cluster.peers()].some(({ status }) => status === 'unreachable')
-  if (isCutOff && cluster.self.state.collected > 0) {
+  if (isCutOff && cluster.self.state.gcWatermark > 0) {
     reached('a deletion was forgotten before a node behind a partition got it')
   }
   for (const { process: ended } of world.endings) {

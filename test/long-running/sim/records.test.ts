@@ -37,9 +37,12 @@ test(
   },
 )
 
-test.each([1, 2, 3, 4, 5, 6])('months-long node outages and clock skew violate no record invariant (seed %d)', async (seed) => {
-  expect((await runAbsenceSeed(seed)).violation).toBeUndefined()
-})
+test.each([1, 2, 3, 4, 5, 6])(
+  'months-long node outages and clock skew violate no record invariant (seed %d)',
+  async (seed) => {
+    expect((await runAbsenceSeed(seed)).violation).toBeUndefined()
+  },
+)
 
 /** Runs what chance makes too seldom on three calm nodes, and heals. Returns the violations. */
 async function violationsOf(

@@ -107,7 +107,7 @@ function expectHeld(world: World, words: readonly string[], sentence: string): v
 function expectPlace(world: World, words: readonly string[], sentence: string): void {
   const [observer = '', id = '', name = ''] = words
   const held = world.process(observer).table.node(id)?.gossipAddress ?? 'nowhere'
-  if (held !== world.addressOf(name)) world.fail(sentence, `it is at ${held}`)
+  if (held !== world.getAddress(name)) world.fail(sentence, `it is at ${held}`)
 }
 
 function expectRoute(world: World, words: readonly string[], sentence: string): void {

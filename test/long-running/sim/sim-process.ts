@@ -108,7 +108,7 @@ export class SimProcess implements Receiver {
       this.nowMs,
     )
     network.attach(this.address, this)
-    if (joiner === undefined) queue.schedule(BEGIN_ALONE_MS, () => this.gossiper.beginAlone())
+    if (joiner === undefined) queue.schedule(BEGIN_ALONE_MS, () => this.gossiper.bootstrap())
     this.schedule()
   }
 
@@ -156,10 +156,10 @@ export class SimProcess implements Receiver {
     this.act('local', () => {
       if (count > 0) {
         this.gossiper.upsertLocal(key, String(count))
-        this.table.upserted(this.id, key, String(count), this.nowMs)
+        this.table.upsertKey(this.id, key, String(count), this.nowMs)
       } else {
         this.gossiper.deleteLocal(key)
-        this.table.deleted(this.id, key, this.nowMs)
+        this.table.deleteKey(this.id, key, this.nowMs)
       }
     })
   }
@@ -234,19 +234,19 @@ export class SimProcess implements Receiver {
     const { table, nowMs } = this
     switch (event.type) {
       case 'joined':
-        return table.joined(event.id, event.address, nowMs)
+        return table.addNode(event.id, event.address, nowMs)
       case 'reachable':
-        return table.reachable(event.id)
+        return table.markReachable(event.id)
       case 'unreachable':
-        return table.unreachable(event.id, nowMs)
+        return table.markUnreachable(event.id, nowMs)
       case 'left':
-        return table.left(event.id, nowMs)
+        return table.markLeft(event.id, nowMs)
       case 'expired':
-        return table.expired(event.id, nowMs)
+        return table.removeNode(event.id, nowMs)
       case 'upserted':
-        return table.upserted(event.id, event.key, event.value, nowMs)
+        return table.upsertKey(event.id, event.key, event.value, nowMs)
       case 'deleted':
-        return table.deleted(event.id, event.key, nowMs)
+        return table.deleteKey(event.id, event.key, nowMs)
       case 'reborn':
       case 'reflected':
       case 'claimed':

@@ -73,7 +73,7 @@ export class World {
     return seededRandom(Math.imul(this.options.seed, 0x9e3779b1) + this.streams * 0x632be5ab)
   }
 
-  addressOf(id: string): string {
+  getAddress(id: string): string {
     const known = this.addresses.get(id)
     if (known !== undefined) return known
     const index = this.addresses.size + 1
@@ -93,7 +93,7 @@ export class World {
     this.starts += 1
     const config: GossipConfig = {
       ...this.config,
-      address: this.addressOf(name),
+      address: this.getAddress(name),
       generation: EPOCH_MS + Math.floor(this.nowMs) + this.starts + clockSkewMs,
       join,
     }
@@ -148,7 +148,7 @@ export class World {
   silence(from: readonly string[], to: readonly string[]): void {
     for (const sender of from) {
       for (const receiver of to) {
-        this.network.block(this.addressOf(sender), this.addressOf(receiver))
+        this.network.block(this.getAddress(sender), this.getAddress(receiver))
       }
     }
   }
@@ -163,7 +163,7 @@ export class World {
 
   private resolve(joinAddress: string): readonly string[] {
     if (joinAddress === 'all') return [...this.addresses.values()]
-    return [this.addressOf(joinAddress)]
+    return [this.getAddress(joinAddress)]
   }
 
   private before(process: SimProcess): void {

@@ -83,7 +83,7 @@ export class Member {
 
   /** Resolves when it is ready. Rejects if it exits before. */
   async ready(): Promise<void> {
-    await this.running.logged(this.started)
+    await this.running.waitForMessage(this.started)
   }
 
   /** Sends a signal, waits for the exit, and starts it again, or another program in its place. */

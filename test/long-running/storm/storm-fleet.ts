@@ -58,7 +58,7 @@ export class StormFleet {
         `--cluster.gossip.bind-addr=127.0.0.1:${gossip}`,
       ])
       this.nodes.push(node)
-      await node.logged('node started')
+      await node.waitForMessage('node started')
     }
     for (let i = 0; i < agents; i++) {
       const ports = { port: take(), statsPort: take(), source: `127.0.1.${i + 1}` }

@@ -13,7 +13,7 @@ const newPath = () => `/${randomUUID()}`
 async function lineOf({ log }: { log: LogWatch }, path: string) {
   const fits = ({ request }: { request?: unknown }) => (request as { path: string }).path === path
   const line = await log.entry('request', fits)
-  expect(log.fieldsOf('request').filter(fits)).toHaveLength(1)
+  expect(log.injectHeaders('request').filter(fits)).toHaveLength(1)
   return line
 }
 

@@ -97,7 +97,7 @@ export async function startScene(
     own.upstreams += 1
     const agent = await start(owner.addresses.upstream, target, { endpointId, flags })
     const isOwn = (fields: LogFields) => fields['endpoint-id'] === endpointId
-    const connected = () => owner.log.fieldsOf('upstream connected').filter(isOwn).length
+    const connected = () => owner.log.injectHeaders('upstream connected').filter(isOwn).length
     await owner.log.entry(
       'upstream connected',
       (fields) => isOwn(fields) && connected() === own.upstreams,

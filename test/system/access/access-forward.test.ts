@@ -71,31 +71,37 @@ test("the forward auth request has Traefik's and nginx's headers, which a client
 test.each([
   ['oauth2-proxy', 'X-Auth-Request-'],
   ['Authelia', 'Remote-'],
-])('identity headers from %s reach the service, and its Set-Cookie reaches the client', async (_, prefix) => {
-  const { proxy, served } = await withForward(
-    ({ headers }, response) => {
-      response.setHeader(`${prefix}User`, 'ann').setHeader(`${prefix}Email`, 'ann@example.com')
-      response.setHeader(`${prefix}Groups`, headers.cookie ?? '').setHeader('Set-Cookie', 'a=1')
-      response.end()
-    },
-    { claims: { groups: ['ops'] } },
-  )
-  expect((await send(proxy, { headers: { cookie: 'dev' } })).status).toBe(403)
-  const { headers } = await send(proxy, { headers: { cookie: 'dev, ops' } })
-  expect(headers).toMatchObject({ 'set-cookie': ['a=1'], 'cache-control': 'private' })
-  const caller = { 'x-forwarded-user': 'ann', 'x-forwarded-email': 'ann@example.com' }
-  expect(served).toMatchObject([{ ...caller, 'x-forwarded-groups': 'dev,ops' }])
-})
+])(
+  'identity headers from %s reach the service, and its Set-Cookie reaches the client',
+  async (_, prefix) => {
+    const { proxy, served } = await withForward(
+      ({ headers }, response) => {
+        response.setHeader(`${prefix}User`, 'ann').setHeader(`${prefix}Email`, 'ann@example.com')
+        response.setHeader(`${prefix}Groups`, headers.cookie ?? '').setHeader('Set-Cookie', 'a=1')
+        response.end()
+      },
+      { claims: { groups: ['ops'] } },
+    )
+    expect((await send(proxy, { headers: { cookie: 'dev' } })).status).toBe(403)
+    const { headers } = await send(proxy, { headers: { cookie: 'dev, ops' } })
+    expect(headers).toMatchObject({ 'set-cookie': ['a=1'], 'cache-control': 'private' })
+    const caller = { 'x-forwarded-user': 'ann', 'x-forwarded-email': 'ann@example.com' }
+    expect(served).toMatchObject([{ ...caller, 'x-forwarded-groups': 'dev,ops' }])
+  },
+)
 
-test.each([302, 401, 403])('a %i from the forward auth server is passed to the client unchanged', async (status) => {
-  const fields = { location: 'https://id.example.com/', 'set-cookie': ['a=1', 'b=2'] }
-  const { proxy, served } = await withForward((_, response) => {
-    response.writeHead(status, fields).end('sign in')
-  })
-  const response = await send(proxy)
-  expect(response).toMatchObject({ status, headers: fields, body: Buffer.from('sign in') })
-  expect(served).toEqual([])
-})
+test.each([302, 401, 403])(
+  'a %i from the forward auth server is passed to the client unchanged',
+  async (status) => {
+    const fields = { location: 'https://id.example.com/', 'set-cookie': ['a=1', 'b=2'] }
+    const { proxy, served } = await withForward((_, response) => {
+      response.writeHead(status, fields).end('sign in')
+    })
+    const response = await send(proxy)
+    expect(response).toMatchObject({ status, headers: fields, body: Buffer.from('sign in') })
+    expect(served).toEqual([])
+  },
+)
 
 test.each<[string, RequestListener | undefined]>([
   ['responds 500', (_, response) => response.writeHead(500).end('at 10.0.0.7')],
@@ -105,14 +111,17 @@ test.each<[string, RequestListener | undefined]>([
   ['sends a huge page', (_, response) => response.writeHead(401).end(Buffer.alloc(1 << 20))],
   ['never responds', () => {}],
   ['is down', undefined],
-])('when the forward auth server %s, its endpoint returns 503 and other endpoints still work', async (_, decide) => {
-  const { proxy, forward, served } = await withForward(decide ?? (() => {}))
-  if (decide === undefined) await forward.close()
-  const { status, body } = await send(proxy)
-  expect([status, String(body)]).toEqual([503, '{"error":"the forward server failed"}'])
-  expect(served).toEqual([])
-  expect((await send(proxy, { headers: { 'x-piko-endpoint': 'other' } })).status).toBe(200)
-})
+])(
+  'when the forward auth server %s, its endpoint returns 503 and other endpoints still work',
+  async (_, decide) => {
+    const { proxy, forward, served } = await withForward(decide ?? (() => {}))
+    if (decide === undefined) await forward.close()
+    const { status, body } = await send(proxy)
+    expect([status, String(body)]).toEqual([503, '{"error":"the forward server failed"}'])
+    expect(served).toEqual([])
+    expect((await send(proxy, { headers: { 'x-piko-endpoint': 'other' } })).status).toBe(200)
+  },
+)
 
 test("behind a trusted proxy, one client's slow forward auth requests do not block other clients", async () => {
   const held = []

@@ -59,8 +59,14 @@ const LIKE_ADMIN = String.raw`/admin /admin/ /admin?x /%61dmin /ADMIN /Admin/a /
   http://app.piko.test/open/../admin`.split(/\s+/)
 
 test.each([
-  ['a protected path on a public site', [{ path: '/admin', allow: ['token'] }, { allow: ['public'] }]],
-  ['a public path on a protected site', [{ path: '/open', allow: ['public'] }, { allow: ['token'] }]],
+  [
+    'a protected path on a public site',
+    [{ path: '/admin', allow: ['token'] }, { allow: ['public'] }],
+  ],
+  [
+    'a public path on a protected site',
+    [{ path: '/open', allow: ['public'] }, { allow: ['token'] }],
+  ],
   ['a public path with proxy.auth as the fallback', [{ path: '/open', allow: ['public'] }]],
 ])('%s: no alternative spelling of a path matches the more permissive rule', async (_, rules) => {
   const access = rules.map((rule) => ({ endpoint: 'app', ...rule }))
@@ -175,35 +181,38 @@ test('the rule of the target endpoint applies, whether it is selected by header,
   expect(await status('/', www)).toBe(200)
 })
 
-test.each([true, false])('a tenant cannot bypass an access rule (tenant_namespaces: %s)', async (namespaces) => {
-  const ofAcme = makeSigningKey('HS256')
-  const acme = { id: 'acme', auth: { hmac_secret_key: ofAcme.verifier }, domains: ['acme.test'] }
-  const access = [
-    { endpoint: 'www', allow: ['public'] },
-    { endpoint: 'app', tenant: 'acme', allow: [] },
-    { endpoint: 'app', allow: ['token'], claims: { groups: 'ops' } },
-  ]
-  const upstream = { tenants: [acme], tenant_namespaces: namespaces }
-  const node = await startServer([], JSON.stringify({ proxy: { auth, access }, upstream }))
-  const service = await startService()
-  const flags = ['--connect.tenant-id=acme', `--connect.token=${await signToken(ofAcme)}`]
-  await startAgentOf(node.addresses.upstream, service, { endpointIds: ['app', 'www'], flags })
-  await node.log.logged('upstream connected', 2)
-  const status = async (host: string, headers = {}) =>
-    (await send(node.addresses.proxy, { headers: { host, 'x-piko-endpoint': '', ...headers } }))
-      .status
-  const own = await bearer({ groups: ['ops'] }, ofAcme)
-  const byHeader = { 'x-piko-tenant-id': 'acme' }
-  const byClaim = await bearer({ piko: { tenant_id: 'acme' } })
-  expect(await status('app.acme.test', own)).toBe(403)
-  expect(await status('app.piko.test', { ...own, ...byHeader })).toBe(403)
-  expect(await status('app.piko.test', byClaim)).toBe(403)
-  expect(await status('www.piko.test', { 'x-piko-tenant-id': 'nobody' })).toBe(401)
-  expect(service.requests).toEqual([])
-  expect(await status('www.acme.test')).toBe(namespaces ? 401 : 200)
-  expect(await status('www.piko.test', byHeader)).toBe(namespaces ? 401 : 200)
-  expect(await status('www.piko.test', byClaim)).toBe(200)
-})
+test.each([true, false])(
+  'a tenant cannot bypass an access rule (tenant_namespaces: %s)',
+  async (namespaces) => {
+    const ofAcme = makeSigningKey('HS256')
+    const acme = { id: 'acme', auth: { hmac_secret_key: ofAcme.verifier }, domains: ['acme.test'] }
+    const access = [
+      { endpoint: 'www', allow: ['public'] },
+      { endpoint: 'app', tenant: 'acme', allow: [] },
+      { endpoint: 'app', allow: ['token'], claims: { groups: 'ops' } },
+    ]
+    const upstream = { tenants: [acme], tenant_namespaces: namespaces }
+    const node = await startServer([], JSON.stringify({ proxy: { auth, access }, upstream }))
+    const service = await startService()
+    const flags = ['--connect.tenant-id=acme', `--connect.token=${await signToken(ofAcme)}`]
+    await startAgentOf(node.addresses.upstream, service, { endpointIds: ['app', 'www'], flags })
+    await node.log.logged('upstream connected', 2)
+    const status = async (host: string, headers = {}) =>
+      (await send(node.addresses.proxy, { headers: { host, 'x-piko-endpoint': '', ...headers } }))
+        .status
+    const own = await bearer({ groups: ['ops'] }, ofAcme)
+    const byHeader = { 'x-piko-tenant-id': 'acme' }
+    const byClaim = await bearer({ piko: { tenant_id: 'acme' } })
+    expect(await status('app.acme.test', own)).toBe(403)
+    expect(await status('app.piko.test', { ...own, ...byHeader })).toBe(403)
+    expect(await status('app.piko.test', byClaim)).toBe(403)
+    expect(await status('www.piko.test', { 'x-piko-tenant-id': 'nobody' })).toBe(401)
+    expect(service.requests).toEqual([])
+    expect(await status('www.acme.test')).toBe(namespaces ? 401 : 200)
+    expect(await status('www.piko.test', byHeader)).toBe(namespaces ? 401 : 200)
+    expect(await status('www.piko.test', byClaim)).toBe(200)
+  },
+)
 
 test('an access rule enforces its IP allowlist and rate limit, and lets CORS preflights skip auth', async () => {
   const rule = { allow: ['token'], networks: ['10.0.0.0/8'], preflight: true, rate: '2/h' }
@@ -232,7 +241,7 @@ test('the access log records the caller and MCP method, and revoking the caller 
   await status('/', { ...ann, 'mcp-method': 'tools/call', 'mcp-name': 'search' })
   await status('/', await bearer({ sub: 'bob' }))
   await node.log.logged('request', 2)
-  expect(node.log.fieldsOf('request')).toMatchObject([
+  expect(node.log.injectHeaders('request')).toMatchObject([
     { request: { status: 200, caller: 'ann', mcp_method: 'tools/call', mcp_name: 'search' } },
     { request: { status: 403, caller: 'bob' } },
   ])
@@ -243,21 +252,24 @@ test('the access log records the caller and MCP method, and revoking the caller 
   expect(await status('/', ann)).toBe(401)
 })
 
-test.each([1, 2])('%i workers: a reload that denies access to an endpoint also closes its open WebSockets', async (workers) => {
-  const file = settingsFile('proxy: {}')!
-  const write = (allow: string) =>
-    writeFileSync(file, `proxy: {access: [{endpoint: app, ${allow}}]}`)
-  write('allow: [public]')
-  const node = await startNodeProcess('n1', [`--workers=${workers}`, `--config.path=${file}`])
-  await startAgentOf(node.upstream, await startService(), { endpointIds: ['app'] })
-  const headers = { 'x-piko-endpoint': 'app' }
-  const statuses = async () =>
-    Promise.all([1, 2, 3, 4].map(async () => (await send(node.proxy, { headers })).status))
-  await expect.poll(statuses).toEqual([200, 200, 200, 200])
-  const socket = await openWebSocket(node.proxy)
-  const closed = once(socket, 'close')
-  write('allow: []')
-  node.program.child.kill('SIGHUP')
-  await expect.poll(statuses).toEqual([403, 403, 403, 403])
-  await closed
-})
+test.each([1, 2])(
+  '%i workers: a reload that denies access to an endpoint also closes its open WebSockets',
+  async (workers) => {
+    const file = settingsFile('proxy: {}')!
+    const write = (allow: string) =>
+      writeFileSync(file, `proxy: {access: [{endpoint: app, ${allow}}]}`)
+    write('allow: [public]')
+    const node = await startNodeProcess('n1', [`--workers=${workers}`, `--config.path=${file}`])
+    await startAgentOf(node.upstream, await startService(), { endpointIds: ['app'] })
+    const headers = { 'x-piko-endpoint': 'app' }
+    const statuses = async () =>
+      Promise.all([1, 2, 3, 4].map(async () => (await send(node.proxy, { headers })).status))
+    await expect.poll(statuses).toEqual([200, 200, 200, 200])
+    const socket = await openWebSocket(node.proxy)
+    const closed = once(socket, 'close')
+    write('allow: []')
+    node.program.child.kill('SIGHUP')
+    await expect.poll(statuses).toEqual([403, 403, 403, 403])
+    await closed
+  },
+)

@@ -4,7 +4,7 @@ import { createServer } from 'node:https'
 import { type AddressInfo, connect, createServer as createTcpServer } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
-import { proxyHeaderOf, UNKNOWN_CLIENT } from '../../../src/first-bytes/proxy-header.ts'
+import { encodeProxyHeader, UNKNOWN_CLIENT_HEADER } from '../../../src/first-bytes/proxy-header.ts'
 import { joinSockets } from '../../../src/net/socket/join-sockets.ts'
 import type { HostPort } from '../../../src/std/host-port.ts'
 import { type AccessRow, accessTable, PROXIES } from '../../support/access-rows.ts'
@@ -101,8 +101,8 @@ async function startInnerProxy(node: HostPort, header: Uint8Array): Promise<Host
  */
 async function startProxies(node: HostPort) {
   const client = { host: '127.0.0.1', port: 50_000 }
-  const forHttp = await startInnerProxy(node, UNKNOWN_CLIENT)
-  const forTls = await startInnerProxy(node, proxyHeaderOf({ client, destination: node }))
+  const forHttp = await startInnerProxy(node, UNKNOWN_CLIENT_HEADER)
+  const forTls = await startInnerProxy(node, encodeProxyHeader({ client, destination: node }))
   return (one: Try, protocol: string, chain: readonly string[]): Try => {
     if (chain.length === 0) return one
     const list = [one.headers['x-forwarded-for'] ?? [], chain].flat().join(', ')
@@ -153,7 +153,10 @@ async function viaPorts(admin: HostPort, endpointIds: readonly string[]): Promis
     const port = { host: '127.0.0.1', port: ports.find((one) => one.endpoint_id === id)?.port }
     if (port.port === undefined) continue
     const behind = async (host: string) =>
-      startInnerProxy(port, proxyHeaderOf({ client: { host, port: 50_000 }, destination: port }))
+      startInnerProxy(
+        port,
+        encodeProxyHeader({ client: { host, port: 50_000 }, destination: port }),
+      )
     const ways = { direct: port, proxied: await behind('127.0.0.1'), far: await behind('10.0.0.1') }
     for (const [way, address] of Object.entries(ways)) {
       const path = `/?${id}-${way}`
@@ -167,42 +170,45 @@ async function viaPorts(admin: HostPort, endpointIds: readonly string[]): Promis
   return served
 }
 
-test.each(Object.keys(WAYS))('%s: for every protocol and proxy chain, only requests that a rule allows reach the service', async (way) => {
-  const table = await accessTable()
-  const { proxy, upstream, admin } = await WAYS[way]!(table.yaml)
-  const rows = await table.rows(proxy)
-  const endpointIds = [...new Set(rows.map((row) => row.endpoint))]
-  const reached = await startServices(upstream, endpointIds)
-  await expect.poll(async () => endpointCount(admin)).toBe(2 * endpointIds.length)
-  const behind = await startProxies(proxy)
-  const columns = Object.keys(PROTOCOLS).flatMap((protocol) =>
-    CHAINS.map((chain) => ({ protocol, chain })),
-  )
-  const attempt = async (row: AccessRow, { protocol, chain }, id: string) => {
-    const { endpoint, path = '/' } = row
-    const headers = { host: row.host ?? `${endpoint}.piko.test`, ...row.headers }
-    const one = { proxy, endpoint, target: `${path}?${id}`, headers }
-    return PROTOCOLS[protocol]!(behind(one, protocol, chain))
-  }
-  const outcomes: Record<string, unknown> = {}
-  const expected: Record<string, unknown> = {}
-  const admitted: string[] = []
-  for (const [i, row] of rows.entries()) {
-    for (const { protocol, chain } of columns) {
-      const name = `${row.endpoint}, ${row.name}, ${protocol}, ${chain.length} proxies`
-      // Each worker has a part of a rate to use up.
-      for (let tries = row.usesUpRate === true ? 3 : 1; tries > 0; tries--) {
-        const id = `${i}-${protocol}-${chain.length}-${tries}`
-        outcomes[name] = await attempt(row, { protocol, chain }, id)
-        if (outcomes[name] !== 200) break
-        admitted.push(`${row.path ?? '/'}?${id}`)
-      }
-      expected[name] = expectedOf(row, protocol)
+test.each(Object.keys(WAYS))(
+  '%s: for every protocol and proxy chain, only requests that a rule allows reach the service',
+  async (way) => {
+    const table = await accessTable()
+    const { proxy, upstream, admin } = await WAYS[way]!(table.yaml)
+    const rows = await table.rows(proxy)
+    const endpointIds = [...new Set(rows.map((row) => row.endpoint))]
+    const reached = await startServices(upstream, endpointIds)
+    await expect.poll(async () => endpointCount(admin)).toBe(2 * endpointIds.length)
+    const behind = await startProxies(proxy)
+    const columns = Object.keys(PROTOCOLS).flatMap((protocol) =>
+      CHAINS.map((chain) => ({ protocol, chain })),
+    )
+    const attempt = async (row: AccessRow, { protocol, chain }, id: string) => {
+      const { endpoint, path = '/' } = row
+      const headers = { host: row.host ?? `${endpoint}.piko.test`, ...row.headers }
+      const one = { proxy, endpoint, target: `${path}?${id}`, headers }
+      return PROTOCOLS[protocol]!(behind(one, protocol, chain))
     }
-  }
-  expect(outcomes).toEqual(expected)
-  const byPort = await viaPorts(admin, endpointIds)
-  const open = BY_PORT.flatMap((id) => [`/?${id}-direct`, `/?${id}-proxied`])
-  expect(byPort.toSorted()).toEqual(open.toSorted())
-  expect(reached).toEqual([...admitted, ...byPort])
-})
+    const outcomes: Record<string, unknown> = {}
+    const expected: Record<string, unknown> = {}
+    const admitted: string[] = []
+    for (const [i, row] of rows.entries()) {
+      for (const { protocol, chain } of columns) {
+        const name = `${row.endpoint}, ${row.name}, ${protocol}, ${chain.length} proxies`
+        // Each worker has a part of a rate to use up.
+        for (let tries = row.usesUpRate === true ? 3 : 1; tries > 0; tries--) {
+          const id = `${i}-${protocol}-${chain.length}-${tries}`
+          outcomes[name] = await attempt(row, { protocol, chain }, id)
+          if (outcomes[name] !== 200) break
+          admitted.push(`${row.path ?? '/'}?${id}`)
+        }
+        expected[name] = expectedOf(row, protocol)
+      }
+    }
+    expect(outcomes).toEqual(expected)
+    const byPort = await viaPorts(admin, endpointIds)
+    const open = BY_PORT.flatMap((id) => [`/?${id}-direct`, `/?${id}-proxied`])
+    expect(byPort.toSorted()).toEqual(open.toSorted())
+    expect(reached).toEqual([...admitted, ...byPort])
+  },
+)

@@ -59,7 +59,7 @@ describe.each([
     expect(await answerTo(node, 'everything', { path: '/metrics' })).toBe(READ_REQUIRED)
     expect(await answerTo(node, 'read')).toBe('200')
     expect(await answerTo(node, 'write')).toBe('200')
-    expect(node.log.fieldsOf(WARNING)).toEqual([{ 'shared-with': name }])
+    expect(node.log.injectHeaders(WARNING)).toEqual([{ 'shared-with': name }])
     expect((await knock(node.addresses.admin, { path: '/health' })).status).toBe(200)
   })
 })
@@ -101,7 +101,7 @@ test('a node with a shared admin key rejects a forwarded request that the first 
     HMAC('upstream'),
     `--cluster.join=${host}:${port}`,
   ])
-  await n1.log.logged('node told its address', 2)
+  await n1.log.logged('node advertised an address', 2)
   expect(await answerTo(n1, 'endpoints')).toBe('200')
   expect(await answerTo(n1, 'endpoints', { path: `${STATUS}?forward=n2` })).toBe(READ_REQUIRED)
   expect(await answerTo(n2, 'endpoints')).toBe(READ_REQUIRED)

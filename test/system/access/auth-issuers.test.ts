@@ -138,7 +138,7 @@ test.each([
   Object.assign(metadata, change)
   const node = await startServer([], onAllPorts({ issuers: [settings] }))
   expect(await listenStatus(node, await sign())).toBe(503)
-  expect(node.log.fieldsOf('key set not loaded')[0]?.reason).toContain(reason)
+  expect(node.log.injectHeaders('key set not loaded')[0]?.reason).toContain(reason)
 })
 
 test("symmetric and private keys in an issuer's JWKS are not used to verify tokens", async () => {

@@ -245,51 +245,54 @@ const KINDS: readonly (readonly [string, string, FlagsOf])[] = [
 
 const OF_SIGNATURES = /stranger|changed|unsigned|service|good/
 
-test.each(KINDS)('with %s and %s, every kind of credential gets the expected result on every port and path', async (...kind) => {
-  const [algorithm, , flagsOf] = kind
-  const key = makeSigningKey(algorithm)
-  const [owner, other] = (await startCluster(2, { flags: await flagsOf(key) })) as [
-    ClusterMember,
-    ClusterMember,
-  ]
-  const service = await echoService()
-  const token = await signToken(key, goodClaims())
-  await startAgent(owner.addresses.upstream, service, { flags: ['--connect.token', token] })
-  await knowsEndpoint(other, owner.id)
+test.each(KINDS)(
+  'with %s and %s, every kind of credential gets the expected result on every port and path',
+  async (...kind) => {
+    const [algorithm, , flagsOf] = kind
+    const key = makeSigningKey(algorithm)
+    const [owner, other] = (await startCluster(2, { flags: await flagsOf(key) })) as [
+      ClusterMember,
+      ClusterMember,
+    ]
+    const service = await echoService()
+    const token = await signToken(key, goodClaims())
+    await startAgent(owner.addresses.upstream, service, { flags: ['--connect.token', token] })
+    await knowsEndpoint(other, owner.id)
 
-  // The size of the hash matters to signatures only.
-  const rows = OUTCOMES.filter(([name]) => algorithm.endsWith('256') || OF_SIGNATURES.test(name))
-  // With a secret there is no public key to be confused with.
-  if (!algorithm.startsWith('HS')) {
-    rows.push(['a token signed with the public key', confused, everywhere('invalid token')])
-  }
-  const sent: string[] = []
-  for (const [name, makeFields, { proxy, upstream, admin }] of rows) {
-    const fields = await makeFields(key)
-    sent.push(...Object.values(fields))
-    expect({ name, ...(await outcomesOf(owner, other, fields)) }).toEqual({
-      name,
-      proxy,
-      relayed: proxy,
-      upgrade: proxy,
-      upstream,
-      admin,
-      forwarded: admin,
-    })
-  }
+    // The size of the hash matters to signatures only.
+    const rows = OUTCOMES.filter(([name]) => algorithm.endsWith('256') || OF_SIGNATURES.test(name))
+    // With a secret there is no public key to be confused with.
+    if (!algorithm.startsWith('HS')) {
+      rows.push(['a token signed with the public key', confused, everywhere('invalid token')])
+    }
+    const sent: string[] = []
+    for (const [name, makeFields, { proxy, upstream, admin }] of rows) {
+      const fields = await makeFields(key)
+      sent.push(...Object.values(fields))
+      expect({ name, ...(await outcomesOf(owner, other, fields)) }).toEqual({
+        name,
+        proxy,
+        relayed: proxy,
+        upgrade: proxy,
+        upstream,
+        admin,
+        forwarded: admin,
+      })
+    }
 
-  // Whatever was sent, no service saw Piko's token, and no log has one.
-  const seen = service.requests.map(({ rawHeaders }) => rawHeaders.join('\n')).join('\n')
-  const logged = JSON.stringify([owner, other].map(({ log }) => log.everything()))
-  const tokens = sent.map((value) => value.split(' ').at(-1) as string)
-  for (const secret of tokens.filter((value) => value.length > 20)) {
-    expect(seen.includes(secret)).toBe(false)
-    expect(logged.includes(secret)).toBe(false)
-  }
-  expect(seen).toContain('Basic c2VydmljZQ==')
+    // Whatever was sent, no service saw Piko's token, and no log has one.
+    const seen = service.requests.map(({ rawHeaders }) => rawHeaders.join('\n')).join('\n')
+    const logged = JSON.stringify([owner, other].map(({ log }) => log.everything()))
+    const tokens = sent.map((value) => value.split(' ').at(-1) as string)
+    for (const secret of tokens.filter((value) => value.length > 20)) {
+      expect(seen.includes(secret)).toBe(false)
+      expect(logged.includes(secret)).toBe(false)
+    }
+    expect(seen).toContain('Basic c2VydmljZQ==')
 
-  for (const path of ['/health', '/ready']) {
-    expect((await adminPage(owner, path)).status).toBe(200)
-  }
-  expect((await adminPage(owner, '/metrics')).status).toBe(401)
-})
+    for (const path of ['/health', '/ready']) {
+      expect((await adminPage(owner, path)).status).toBe(200)
+    }
+    expect((await adminPage(owner, '/metrics')).status).toBe(401)
+  },
+)

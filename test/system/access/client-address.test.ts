@@ -104,34 +104,44 @@ async function flood(ask) {
   expect(statuses).toContain(429)
 }
 
-test.each([1, 2])('%i processes: a flood of invalid tokens through a trusted proxy bans only the offending ' +
-  'client IP', async (count) => {
-  const limits = { flood_ban: '1h' }
-  const proxy = { trusted_proxies: ['127.0.0.1'], limits, auth: { hmac_secret_key: KEY.verifier } }
-  const yaml = JSON.stringify({ proxy })
-  const node =
-    count === 1
-      ? (await startServer([], yaml)).addresses
-      : await startNodeProcess('n1', [`--workers=${count}`, `--config.path=${settingsFile(yaml)}`])
-  // Each has one connection, and a worker gets a connection when it has the fewest.
-  const [first, second] = [1, 2].map(() => new Agent({ keepAlive: true, maxSockets: 1 }))
-  onTestFinished(() => [first, second].forEach((agent) => agent.destroy()))
-  const ask = async (agent, client, token = BEARER) =>
-    (await send(node.proxy, { agent, headers: { ...named(client), ...token } })).status
-  expect([await ask(first, ANN), await ask(second, ANN)]).toEqual([502, 502])
-  const shared = Object.values(first.freeSockets).flat()
+test.each([1, 2])(
+  '%i processes: a flood of invalid tokens through a trusted proxy bans only the offending ' +
+    'client IP',
+  async (count) => {
+    const limits = { flood_ban: '1h' }
+    const proxy = {
+      trusted_proxies: ['127.0.0.1'],
+      limits,
+      auth: { hmac_secret_key: KEY.verifier },
+    }
+    const yaml = JSON.stringify({ proxy })
+    const node =
+      count === 1
+        ? (await startServer([], yaml)).addresses
+        : await startNodeProcess('n1', [
+            `--workers=${count}`,
+            `--config.path=${settingsFile(yaml)}`,
+          ])
+    // Each has one connection, and a worker gets a connection when it has the fewest.
+    const [first, second] = [1, 2].map(() => new Agent({ keepAlive: true, maxSockets: 1 }))
+    onTestFinished(() => [first, second].forEach((agent) => agent.destroy()))
+    const ask = async (agent, client, token = BEARER) =>
+      (await send(node.proxy, { agent, headers: { ...named(client), ...token } })).status
+    expect([await ask(first, ANN), await ask(second, ANN)]).toEqual([502, 502])
+    const shared = Object.values(first.freeSockets).flat()
 
-  await flood(async () => ask(first, ANN, { authorization: 'Bearer bad' }))
-  await expect.poll(async () => ask(second, ANN)).toBe(429)
-  expect([await ask(first, ANN), await ask(first, BOB)]).toEqual([429, 502])
-  expect(shared.map(({ destroyed }) => destroyed)).toEqual([false])
+    await flood(async () => ask(first, ANN, { authorization: 'Bearer bad' }))
+    await expect.poll(async () => ask(second, ANN)).toBe(429)
+    expect([await ask(first, ANN), await ask(first, BOB)]).toEqual([429, 502])
+    expect(shared.map(({ destroyed }) => destroyed)).toEqual([false])
 
-  const api = new ApiClient({ addresses: node })
-  const { nodes } = await api.get('getLimits')
-  expect(nodes[0].bans).toMatchObject([{ port: 'proxy', address: ANN }])
-  await api.get('liftBan', { params: { address: ANN } })
-  expect([await ask(first, ANN), await ask(second, ANN)]).toEqual([502, 502])
-})
+    const api = new ApiClient({ addresses: node })
+    const { nodes } = await api.get('getLimits')
+    expect(nodes[0].bans).toMatchObject([{ port: 'proxy', address: ANN }])
+    await api.get('liftBan', { params: { address: ANN } })
+    expect([await ask(first, ANN), await ask(second, ANN)]).toEqual([502, 502])
+  },
+)
 
 test('the upstream port has its own trusted_proxies setting, which can be reloaded', async () => {
   const node = await startServer([], 'proxy: { trusted_proxies: [127.0.0.1] }')
@@ -162,7 +172,9 @@ test("a listener that connects through the proxy port gets its client IP from th
   expect(await addressOf(node, addresses.upstream, headers)).toBe('127.0.0.1')
 })
 
-test("max_tunnels_per_address counts the agent's IP behind a proxy, until a reload exempts that IP", async ({ skip }) => {
+test("max_tunnels_per_address counts the agent's IP behind a proxy, until a reload exempts that IP", async ({
+  skip,
+}) => {
   skip(WORKERS > 1, 'each worker counts for itself')
   const settings = { trusted_proxies: ['127.0.0.1'], limits: { max_tunnels_per_address: 1 } }
   const node = await startServer([], JSON.stringify({ upstream: settings }))
@@ -176,7 +188,9 @@ test("max_tunnels_per_address counts the agent's IP behind a proxy, until a relo
   expect(await dial(node.addresses.upstream, named(ANN))).toBe(101)
 })
 
-test("failed enrollments and invalid tokens are rate-limited by the agent's IP behind a proxy", async ({ skip }) => {
+test("failed enrollments and invalid tokens are rate-limited by the agent's IP behind a proxy", async ({
+  skip,
+}) => {
   skip(WORKERS > 1, 'each worker counts for itself')
   const flags = ['--upstream.trusted-proxies=127.0.0.1', '--upstream.limits.flood-ban=1h']
   const node = await startEnrollingNode('n1', flags)

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { expect, onTestFinished, test } from 'vitest'
-import { IDENTITY_FIELDS } from '../../../src/server/edge/identity-fields.ts'
+import { IDENTITY_HEADERS } from '../../../src/server/edge/identity-headers.ts'
 import { knowsEndpoint, startCluster } from '../../support/cluster.ts'
 import { HttpService } from '../../support/http-service.ts'
 import { dialPort, ENDPOINT, startAgent, startServer } from '../../support/piko.ts'
@@ -114,15 +114,18 @@ const POLICIES = [
 
 test('forwarded-fields.md lists every identity header that is stripped from client requests', () => {
   const named = new Set(rows.map(({ name }) => name.toLowerCase()))
-  expect(IDENTITY_FIELDS.filter((name) => !named.has(name))).toEqual([])
+  expect(IDENTITY_HEADERS.filter((name) => !named.has(name))).toEqual([])
   expect(rows.length).toBeGreaterThan(50)
 })
 
-test.each(POLICIES)('forwarded-fields.md matches the behaviour with the flags %j (column: %s)', async (flags, policy) => {
-  const node = await startServer(flags)
-  await startAgent(node.addresses.upstream, await startFieldService())
-  expect(await mismatches(node.addresses.proxy, policy)).toEqual([])
-})
+test.each(POLICIES)(
+  'forwarded-fields.md matches the behaviour with the flags %j (column: %s)',
+  async (flags, policy) => {
+    const node = await startServer(flags)
+    await startAgent(node.addresses.upstream, await startFieldService())
+    expect(await mismatches(node.addresses.proxy, policy)).toEqual([])
+  },
+)
 
 test('forwarded-fields.md matches the behaviour for relayed requests', async () => {
   const [owner, edge] = await startCluster(2)

@@ -32,27 +32,33 @@ test.each([
   ['/', '', '/.well-known/openid-configuration'],
   ['/a/b/', '/a/b', '/.well-known/oauth-authorization-server/a/b'],
   ['/a', '/a/', '/.well-known/openid-configuration/a'],
-])('an issuer with the path %j, configured as %j, is discovered at %s', async (path, written, metadataPath) => {
-  const { provider, scene, visitor, startNode, withToken } = await start({ path })
-  provider.metadataPath = metadataPath
-  const issuer = provider.origin + written
-  const mappings = [{ claims: { sub: '*' }, admin: 'read' }]
-  const read = { sub: [provider.subjectOf('alice')] }
-  const admin = {
-    login: { ...scene.adminLogin, issuer, read },
-    auth: { issuers: [{ issuer, audience: 'api', mappings }] },
-  }
-  await startNode({ login: { issuer }, admin })
-  expect((await visitor.logIn(scene.url('wiki'), 'alice')).status).toBe(200)
-  await visitor.logIn(`${scene.adminUrl}/_piko/login`, 'alice')
-  const api = `${scene.adminUrl}/api/v1/cluster`
-  expect((await visitor.ask(api, {})).status).toBe(200)
-  for (const url of [api, scene.url('www')]) {
-    expect([await withToken(url), await withToken(url, { iss: issuer })]).toEqual([200, 401])
-  }
-  const { text } = await visitor.ask(scene.url('www', '/.well-known/oauth-protected-resource'), {})
-  expect(JSON.parse(text).authorization_servers).toEqual([provider.issuer])
-})
+])(
+  'an issuer with the path %j, configured as %j, is discovered at %s',
+  async (path, written, metadataPath) => {
+    const { provider, scene, visitor, startNode, withToken } = await start({ path })
+    provider.metadataPath = metadataPath
+    const issuer = provider.origin + written
+    const mappings = [{ claims: { sub: '*' }, admin: 'read' }]
+    const read = { sub: [provider.subjectOf('alice')] }
+    const admin = {
+      login: { ...scene.adminLogin, issuer, read },
+      auth: { issuers: [{ issuer, audience: 'api', mappings }] },
+    }
+    await startNode({ login: { issuer }, admin })
+    expect((await visitor.logIn(scene.url('wiki'), 'alice')).status).toBe(200)
+    await visitor.logIn(`${scene.adminUrl}/_piko/login`, 'alice')
+    const api = `${scene.adminUrl}/api/v1/cluster`
+    expect((await visitor.ask(api, {})).status).toBe(200)
+    for (const url of [api, scene.url('www')]) {
+      expect([await withToken(url), await withToken(url, { iss: issuer })]).toEqual([200, 401])
+    }
+    const { text } = await visitor.ask(
+      scene.url('www', '/.well-known/oauth-protected-resource'),
+      {},
+    )
+    expect(JSON.parse(text).authorization_servers).toEqual([provider.issuer])
+  },
+)
 
 test('metadata with a mismatched issuer is rejected, and the issuer URL appears only in the log', async () => {
   const { provider, scene, visitor, startNode } = await start(ENTRA)

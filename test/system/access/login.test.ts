@@ -139,29 +139,35 @@ test('login: an authorization code from another login attempt is rejected, even 
   expect([status, next]).toEqual([502, ''])
 })
 
-test.skipIf(WORKERS > 1)('login: hand-off tickets, login attempts and sessions expire', async () => {
-  const { scene, visitor } = await start({ login: { idle_timeout: '1h', lifetime: '2h' } })
-  const wiki = scene.url('wiki', '/?Cache-Control=public,max-age=60')
-  const [handOff, callback] = [
-    await visitor.handOffUrl(wiki, 'bob'),
-    await visitor.callbackUrl(wiki, 'bob'),
-  ]
-  const { headers: first } = await visitor.logIn(wiki, 'bob')
-  expect([first['cache-control'], first['set-cookie']]).toEqual(['private, max-age=60', undefined])
-  const cookie = visitor.cookieFor(wiki)
-  later(61_000)
-  expect((await visitor.ask(handOff)).text).toContain('Sign-in expired')
-  later(50 * 60_000)
-  expect((await visitor.ask(callback)).text).toContain('Sign-in expired')
-  const { headers: renewed } = await visitor.ask(wiki)
-  expect(renewed['set-cookie']).toHaveLength(1)
-  expect(renewed['cache-control']).toMatch(/^private(?!.*public)/)
-  later(50 * 60_000)
-  expect((await visitor.ask(wiki, { cookie })).status).toBe(401)
-  expect((await visitor.ask(wiki, {})).status).toBe(200)
-  later(20 * 60_000)
-  expect((await visitor.ask(wiki, {})).status).toBe(401)
-})
+test.skipIf(WORKERS > 1)(
+  'login: hand-off tickets, login attempts and sessions expire',
+  async () => {
+    const { scene, visitor } = await start({ login: { idle_timeout: '1h', lifetime: '2h' } })
+    const wiki = scene.url('wiki', '/?Cache-Control=public,max-age=60')
+    const [handOff, callback] = [
+      await visitor.handOffUrl(wiki, 'bob'),
+      await visitor.callbackUrl(wiki, 'bob'),
+    ]
+    const { headers: first } = await visitor.logIn(wiki, 'bob')
+    expect([first['cache-control'], first['set-cookie']]).toEqual([
+      'private, max-age=60',
+      undefined,
+    ])
+    const cookie = visitor.cookieFor(wiki)
+    later(61_000)
+    expect((await visitor.ask(handOff)).text).toContain('Sign-in expired')
+    later(50 * 60_000)
+    expect((await visitor.ask(callback)).text).toContain('Sign-in expired')
+    const { headers: renewed } = await visitor.ask(wiki)
+    expect(renewed['set-cookie']).toHaveLength(1)
+    expect(renewed['cache-control']).toMatch(/^private(?!.*public)/)
+    later(50 * 60_000)
+    expect((await visitor.ask(wiki, { cookie })).status).toBe(401)
+    expect((await visitor.ask(wiki, {})).status).toBe(200)
+    later(20 * 60_000)
+    expect((await visitor.ask(wiki, {})).status).toBe(401)
+  },
+)
 
 test("login: a service cannot set Piko's session cookie, even on an endpoint without access rules", async () => {
   const { scene, visitor } = await start()
@@ -285,21 +291,27 @@ test('login: while the IdP is down, existing sessions work and only new logins f
   await expect.poll(async () => (await stranger.ask(wiki)).status, polled).toBe(302)
 })
 
-test.skipIf(WORKERS > 1)("login: one client's flood of forged authorization codes does not block other clients", async () => {
-  const { scene, visitor } = await start({ flags: ['--proxy.trusted-proxies=127.0.0.1'] })
-  const wiki = scene.url('wiki')
-  const own = await visitor.callbackUrl(wiki, 'alice')
-  const forged = new URL(own)
-  forged.searchParams.set('code', 'forged')
-  const from = async (client, url) => (await visitor.ask(url, { 'x-forwarded-for': client })).status
-  scene.provider.ignoresTokenRequests = true
-  const flood = Array.from({ length: 120 }, async (_, i) => from(`2001:db8::${i + 1}`, forged))
-  expect(await Promise.race(flood)).toBe(503)
-  await expect.poll(() => scene.provider.asked.filter((path) => path === '/token')).toHaveLength(50)
-  scene.provider.ignoresTokenRequests = false
-  expect(await from('203.0.113.9', own)).toBe(302)
-  await Promise.all(flood)
-})
+test.skipIf(WORKERS > 1)(
+  "login: one client's flood of forged authorization codes does not block other clients",
+  async () => {
+    const { scene, visitor } = await start({ flags: ['--proxy.trusted-proxies=127.0.0.1'] })
+    const wiki = scene.url('wiki')
+    const own = await visitor.callbackUrl(wiki, 'alice')
+    const forged = new URL(own)
+    forged.searchParams.set('code', 'forged')
+    const from = async (client, url) =>
+      (await visitor.ask(url, { 'x-forwarded-for': client })).status
+    scene.provider.ignoresTokenRequests = true
+    const flood = Array.from({ length: 120 }, async (_, i) => from(`2001:db8::${i + 1}`, forged))
+    expect(await Promise.race(flood)).toBe(503)
+    await expect
+      .poll(() => scene.provider.asked.filter((path) => path === '/token'))
+      .toHaveLength(50)
+    scene.provider.ignoresTokenRequests = false
+    expect(await from('203.0.113.9', own)).toBe(302)
+    await Promise.all(flood)
+  },
+)
 
 test('login: IdP error messages are HTML-escaped, and a wrong client secret is logged as invalid_client', async () => {
   const { scene, node, visitor } = await start({ login: { client_secret: 'not the right one' } })

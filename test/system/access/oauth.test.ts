@@ -187,33 +187,36 @@ test.each([
   ['1.x', '/sse', OlderClient, OlderSseTransport],
   ['1.x', '/sse?team=a', OlderClient, OlderSseTransport],
   ['2.x', '/sse?team=a', Client, SSEClientTransport],
-])('an MCP SDK %s client calls an SSE server at %s, and logs in again when its token is rejected', async (sdk, path, Mcp, Transport) => {
-  const provider = await startProvider()
-  const node = await startServer([], settingsOf(provider, [RULE]))
-  await startAgent(node.addresses.upstream, await startSseServer(), { endpointId: 'tools' })
-  const url = new URL(path, MCP)
-  const authProvider = applicationOf(provider, 'alice')
-  const { saved } = authProvider
-  const transport = () => new Transport(url, { authProvider, fetch: fetchThrough([node]) })
-  const finishAuth = async (of) => {
-    const { searchParams } = saved.back
-    await of.finishAuth(sdk === '1.x' ? searchParams.get('code') : searchParams)
-    expect(decodeJwt(saved.tokens.access_token).aud).toBe(url.href)
-  }
-  const [first, second] = [transport(), transport()]
-  await expect(new Mcp({ name: 'test', version: '1' }).connect(first)).rejects.toThrow(/Unauth/)
-  await finishAuth(first)
-  const client = new Mcp({ name: 'test', version: '1' })
-  await client.connect(second)
-  onTestFinished(async () => client.close())
-  const who = async () => (await client.callTool({ name: 'who' })).content[0].text
-  expect(await who()).toBe('alice')
-  // A client that keeps no metadata learns from the refusal of a message where to log in.
-  Object.assign(saved, { tokens: { ...saved.tokens, access_token: 'old' }, discovery: undefined })
-  await expect(who()).rejects.toThrow(/Unauth/)
-  await finishAuth(second)
-  expect(await who()).toBe('alice')
-})
+])(
+  'an MCP SDK %s client calls an SSE server at %s, and logs in again when its token is rejected',
+  async (sdk, path, Mcp, Transport) => {
+    const provider = await startProvider()
+    const node = await startServer([], settingsOf(provider, [RULE]))
+    await startAgent(node.addresses.upstream, await startSseServer(), { endpointId: 'tools' })
+    const url = new URL(path, MCP)
+    const authProvider = applicationOf(provider, 'alice')
+    const { saved } = authProvider
+    const transport = () => new Transport(url, { authProvider, fetch: fetchThrough([node]) })
+    const finishAuth = async (of) => {
+      const { searchParams } = saved.back
+      await of.finishAuth(sdk === '1.x' ? searchParams.get('code') : searchParams)
+      expect(decodeJwt(saved.tokens.access_token).aud).toBe(url.href)
+    }
+    const [first, second] = [transport(), transport()]
+    await expect(new Mcp({ name: 'test', version: '1' }).connect(first)).rejects.toThrow(/Unauth/)
+    await finishAuth(first)
+    const client = new Mcp({ name: 'test', version: '1' })
+    await client.connect(second)
+    onTestFinished(async () => client.close())
+    const who = async () => (await client.callTool({ name: 'who' })).content[0].text
+    expect(await who()).toBe('alice')
+    // A client that keeps no metadata learns from the refusal of a message where to log in.
+    Object.assign(saved, { tokens: { ...saved.tokens, access_token: 'old' }, discovery: undefined })
+    await expect(who()).rejects.toThrow(/Unauth/)
+    await finishAuth(second)
+    expect(await who()).toBe('alice')
+  },
+)
 
 test('a token for an SSE stream also covers its message URL, and an audience with a query matches only that query', async () => {
   const rules = [

@@ -85,15 +85,18 @@ test("piko admin revoke closes and counts the subject's connections on all nodes
 test.each([
   ['revokeTokens', { body: { sub: 'eve' } }, '401: revoked token', 'unauthorized'],
   ['blockEndpoint', { params: { id: ENDPOINT } }, /^403: [^;]*blocked[^;]*$/, 'rejected'],
-])('piko forward logs why its dial was rejected after %s', async (operation, call, reason, code) => {
-  const node = await startServer(KEYED)
-  await new ApiClient(node).get(operation, call)
-  const flags = ['--connect.token', await signToken(key, { sub: 'eve' })]
-  const { address, log } = await startForward(node.addresses.proxy, { flags })
-  await (await dialPort(address)).ending()
-  const logged = await log.entry('failed to dial endpoint', () => true)
-  expect(logged).toMatchObject({ reason: expect.stringMatching(reason), code })
-})
+])(
+  'piko forward logs why its dial was rejected after %s',
+  async (operation, call, reason, code) => {
+    const node = await startServer(KEYED)
+    await new ApiClient(node).get(operation, call)
+    const flags = ['--connect.token', await signToken(key, { sub: 'eve' })]
+    const { address, log } = await startForward(node.addresses.proxy, { flags })
+    await (await dialPort(address)).ending()
+    const logged = await log.entry('failed to dial endpoint', () => true)
+    expect(logged).toMatchObject({ reason: expect.stringMatching(reason), code })
+  },
+)
 
 test("a revocation's expiry is extended by the token leeway", async () => {
   const api = new ApiClient(await startServer([...KEYED, '--proxy.auth.leeway', '1m']))

@@ -7,7 +7,7 @@ import { MuxConnection, MuxShared } from '../../../src/mux/mux-connection.ts'
 import { ShortMessage } from '../../../src/mux/short-message.ts'
 import { CoarseTimer } from '../../../src/net/loop/coarse-timer.ts'
 import { DEFAULT_SESSION_CONFIG } from '../../../src/yamux/config.ts'
-import { renewInMs, tokenTerm } from '../../../src/server/tunnels/token-expiry.ts'
+import { renewInMs, computeTokenSchedule } from '../../../src/server/tunnels/token-expiry.ts'
 import { TunnelToken } from '../../../src/server/tunnels/tunnel-token.ts'
 
 // An hour of keep-alive would take a second.
@@ -27,13 +27,13 @@ class Pair {
 
   constructor(lifeMs: number, isRenewable = true) {
     const note = (event: string) => () => void this.events.push(event)
-    this.term = tokenTerm(Date.now() + lifeMs)
+    this.term = computeTokenSchedule(Date.now() + lifeMs)
     const token = new TunnelToken(this.term, isRenewable, {
       check: async (authorization) => {
         await this.verified
         const expiresAtMs = Number(authorization.slice('Bearer '.length))
         if (!(expiresAtMs > Date.now())) return { status: 401, error: 'invalid token' }
-        return { grant: undefined, ...tokenTerm(expiresAtMs) }
+        return { grant: undefined, ...computeTokenSchedule(expiresAtMs) }
       },
       renewed: note('renewed'),
       renewalRefused: (reason) => this.events.push(reason),
@@ -111,7 +111,7 @@ test.each([
   const pair = new Pair(60_000)
   const renewal = pair.renewWith(() => token(pair.term.expiresAtMs))
   await vi.advanceTimersByTimeAsync(59_900)
-  expect(renewal.obstacle).toBe(obstacle)
+  expect(renewal.lastError).toBe(obstacle)
 })
 
 test('TunnelToken: a listener with a slow clock still renews before the token expires', async () => {
@@ -140,13 +140,16 @@ test('TunnelToken: a renewal rejected long before expiry does not mark the tunne
 test.each([
   [true, []],
   [false, ['expiring']],
-])('TunnelToken: a token that is not renewed expires on time (renewable: %s)', async (can, before) => {
-  const pair = new Pair(60_000, can)
-  await vi.advanceTimersByTimeAsync(59_999)
-  expect(pair.events).toEqual(before)
-  await vi.advanceTimersByTimeAsync(1)
-  expect(pair.events).toEqual(['expiring', 'expired'])
-})
+])(
+  'TunnelToken: a token that is not renewed expires on time (renewable: %s)',
+  async (can, before) => {
+    const pair = new Pair(60_000, can)
+    await vi.advanceTimersByTimeAsync(59_999)
+    expect(pair.events).toEqual(before)
+    await vi.advanceTimersByTimeAsync(1)
+    expect(pair.events).toEqual(['expiring', 'expired'])
+  },
+)
 
 test('TunnelToken: a token whose verification finishes after expiry does not revive the tunnel', async () => {
   const pair = new Pair(1_000)
@@ -163,23 +166,29 @@ test.each([
   [RENEWAL_BYTES_MAX, true, 'renewed'],
   [RENEWAL_BYTES_MAX + 1, true, 'the token is incomplete or too long'],
   [100, false, 'the token did not arrive'],
-])('TunnelToken: a token of %i bytes (complete: %s) has the result "%s"', async (length, ends, event) => {
-  const pair = new Pair(600_000)
-  pair.send('Bearer Infinity'.padEnd(length), ends)
-  await vi.advanceTimersByTimeAsync(31_000)
-  expect(pair.events).toEqual([event])
-})
+])(
+  'TunnelToken: a token of %i bytes (complete: %s) has the result "%s"',
+  async (length, ends, event) => {
+    const pair = new Pair(600_000)
+    pair.send('Bearer Infinity'.padEnd(length), ends)
+    await vi.advanceTimersByTimeAsync(31_000)
+    expect(pair.events).toEqual([event])
+  },
+)
 
 test.each([
   ['while another is pending', 'Bearer Infinity', 0],
   ['too soon after a renewal', 'Bearer Infinity', 10],
   ['after a rejected renewal', 'Bearer bad', 1_000],
-])('TunnelToken: a renewal stream opened %s is a protocol violation', async (_name, first, afterMs) => {
-  const pair = new Pair(600_000)
-  if (afterMs === 0) pair.verified = new Promise(() => {})
-  pair.send(first)
-  await vi.advanceTimersByTimeAsync(afterMs)
-  pair.send('')
-  await vi.advanceTimersByTimeAsync(10)
-  expect(pair.events).toContain('violated')
-})
+])(
+  'TunnelToken: a renewal stream opened %s is a protocol violation',
+  async (_name, first, afterMs) => {
+    const pair = new Pair(600_000)
+    if (afterMs === 0) pair.verified = new Promise(() => {})
+    pair.send(first)
+    await vi.advanceTimersByTimeAsync(afterMs)
+    pair.send('')
+    await vi.advanceTimersByTimeAsync(10)
+    expect(pair.events).toContain('violated')
+  },
+)

@@ -195,7 +195,7 @@ test('an export requires a passphrase of at least 12 characters that is not a fl
   expect(await piko(node, `${line} --passphrase=twelve-letters`)).toEqual(refused('--passphrase'))
   expect(existsSync(file)).toBe(false)
   expect(await piko(node, line, 'x'.repeat(12))).toMatchObject({ code: 0 })
-  expect(await piko(node, line)).toEqual(refused('exists, and is not replaced'))
+  expect(await piko(node, line)).toEqual(refused('already exists and will not be overwritten'))
 })
 
 test('export and import need the write scope, and are audited', async () => {

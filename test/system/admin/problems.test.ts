@@ -76,7 +76,7 @@ test('the problem list reports an unreachable node as missing, but not a node th
   const joins = `--cluster.join=${formatHostPort(n1.addresses.gossip)}`
   const victim = await startNodeProcess('victim', [joins])
   const leaver = await startMember('leaver', [joins])
-  await n1.log.logged('node told its address', 4)
+  await n1.log.logged('node advertised an address', 4)
   await leaver.stop()
   await victim.program.stop('SIGKILL')
   await n1.log.entry('node unreachable', (fields) => fields['node-id'] === 'victim')

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { loadConfig } from '../../../src/config/read/load-config.ts'
-import { installScript } from '../../../src/server/features/downloads/install-script.ts'
+import { renderInstallScript } from '../../../src/server/features/downloads/install-script.ts'
 import { serverConfig } from '../../../src/server/settings.ts'
 import { VERSION } from '../../../src/std/version.ts'
 import { TestAuthority } from '../../support/certificates.ts'
@@ -58,26 +58,29 @@ function settings(dir, { url = `https://${HOST}`, port = { tls: certificate } } 
 
 const start = async (of) => startServer([], JSON.stringify(of))
 
-test.each(['proxy', 'upstream'])('the %s port serves the install script and only the release files listed in the checksums', async (port) => {
-  const { dir, bytes } = release(300_000)
-  const node = await start(settings(dir, { url: `https://user:secret@${HOST}:444/it's/` }))
-  const ask = async (path, more = {}) => send(node.addresses[port], { path, tls, ...more })
-  const script = String((await ask(SCRIPT, { headers: { 'x-forwarded-host': 'evil' } })).body)
-  expect(script).toContain(`url='https://${HOST}:444/it'\\''s'\n`)
-  expect(script).toContain(`${sha256(bytes)}  ${ARCHIVE}\n`)
-  const list = String((await ask('/piko/v1/download/checksums.txt')).body)
-  expect(list.match(/\S+gz$/gm)).toEqual([ARCHIVE])
-  expect(sha256((await ask(FILE)).body)).toBe(sha256(bytes))
-  const { headers } = await ask(FILE, { method: 'HEAD' })
-  expect(headers).toMatchObject({
-    'content-length': `${bytes.length}`,
-    'cache-control': 'no-store',
-  })
-  for (const name of ['LICENSE', 'piko', `./${ARCHIVE}`, '%2e%2e/x', '', `${ARCHIVE}?sha256=0`]) {
-    expect([name, (await ask(`/piko/v1/download/${name}`)).status]).toEqual([name, 404])
-  }
-  expect((await ask(FILE, { method: 'POST' })).status).toBe(405)
-})
+test.each(['proxy', 'upstream'])(
+  'the %s port serves the install script and only the release files listed in the checksums',
+  async (port) => {
+    const { dir, bytes } = release(300_000)
+    const node = await start(settings(dir, { url: `https://user:secret@${HOST}:444/it's/` }))
+    const ask = async (path, more = {}) => send(node.addresses[port], { path, tls, ...more })
+    const script = String((await ask(SCRIPT, { headers: { 'x-forwarded-host': 'evil' } })).body)
+    expect(script).toContain(`url='https://${HOST}:444/it'\\''s'\n`)
+    expect(script).toContain(`${sha256(bytes)}  ${ARCHIVE}\n`)
+    const list = String((await ask('/piko/v1/download/checksums.txt')).body)
+    expect(list.match(/\S+gz$/gm)).toEqual([ARCHIVE])
+    expect(sha256((await ask(FILE)).body)).toBe(sha256(bytes))
+    const { headers } = await ask(FILE, { method: 'HEAD' })
+    expect(headers).toMatchObject({
+      'content-length': `${bytes.length}`,
+      'cache-control': 'no-store',
+    })
+    for (const name of ['LICENSE', 'piko', `./${ARCHIVE}`, '%2e%2e/x', '', `${ARCHIVE}?sha256=0`]) {
+      expect([name, (await ask(`/piko/v1/download/${name}`)).status]).toEqual([name, 404])
+    }
+    expect((await ask(FILE, { method: 'POST' })).status).toBe(405)
+  },
+)
 
 test('the install script and release files are also served over HTTP/2', async () => {
   const { dir, bytes } = release(300_000)
@@ -91,14 +94,17 @@ test.each([
   { trusted: [], scheme: 'https', status: 403 },
   { trusted: [HOST], scheme: 'http', status: 403 },
   { trusted: [HOST], scheme: 'https', status: 200 },
-])('a plaintext download with trusted proxies $trusted and X-Forwarded-Proto $scheme gets $status', async (row) => {
-  const node = await start(settings('', { port: { trusted_proxies: row.trusted } }))
-  for (const port of [node.addresses.proxy, node.addresses.upstream]) {
-    const headers = { 'x-forwarded-proto': row.scheme }
-    expect((await send(port, { path: SCRIPT, headers })).status).toBe(row.status)
-    expect((await send(port, { path: SCRIPT })).status).toBe(403)
-  }
-})
+])(
+  'a plaintext download with trusted proxies $trusted and X-Forwarded-Proto $scheme gets $status',
+  async (row) => {
+    const node = await start(settings('', { port: { trusted_proxies: row.trusted } }))
+    for (const port of [node.addresses.proxy, node.addresses.upstream]) {
+      const headers = { 'x-forwarded-proto': row.scheme }
+      expect((await send(port, { path: SCRIPT, headers })).status).toBe(row.status)
+      expect((await send(port, { path: SCRIPT })).status).toBe(403)
+    }
+  },
+)
 
 test('the download paths are reserved only on the host of upstream.public_url; other hosts reach the service', async () => {
   const on = settings('', { port: { trusted_proxies: [HOST] } })
@@ -197,17 +203,20 @@ test.for([
   { shell: 'sh', tools: 'curl sha256sum' },
   { shell: 'bash', tools: 'wget openssl' },
   { shell: 'sh', tools: 'curl shasum' },
-])('as root, the install script runs piko install agent under $shell with $tools', async (machine, { skip }) => {
-  skip(!machine.tools.split(' ').every(pathOf), `apt-get install wget perl`)
-  const { url, script } = await nodesOf(release().dir)
-  const trust = `--connect.tls.root-cas=${authority.cert}`
-  const args = ['network', 'a b', '*', trust]
-  expect(await run(await script(), { ...machine, args })).toMatchObject({
-    code: 0,
-    stdout: `<install><agent><--connect.url><${url}><network><a b><*><${trust}>`,
-    left: [],
-  })
-})
+])(
+  'as root, the install script runs piko install agent under $shell with $tools',
+  async (machine, { skip }) => {
+    skip(!machine.tools.split(' ').every(pathOf), `apt-get install wget perl`)
+    const { url, script } = await nodesOf(release().dir)
+    const trust = `--connect.tls.root-cas=${authority.cert}`
+    const args = ['network', 'a b', '*', trust]
+    expect(await run(await script(), { ...machine, args })).toMatchObject({
+      code: 0,
+      stdout: `<install><agent><--connect.url><${url}><network><a b><*><${trust}>`,
+      left: [],
+    })
+  },
+)
 
 test('when nodes run different builds, the install script retries until it gets the file matching its checksum', async () => {
   const { script } = await nodesOf(release().dir, release().dir)
@@ -222,17 +231,20 @@ test.each([
   ['an unsupported platform', { fakes: { uname: 'echo sun' } }, 'no executable for sun'],
   ['no checksum tool', { tools: 'curl' }, 'install sha256sum'],
   ['no download tool', { tools: 'sha256sum' }, 'install curl or wget'],
-])('with %s, the install script fails without running anything or leaving files', async (_name, machine, text) => {
-  const { dir } = release()
-  if ('isChanged' in machine) fs.copyFileSync(join(release().dir, ARCHIVE), join(dir, ARCHIVE))
-  const ended = await run(await (await nodesOf(dir)).script(), machine)
-  const stderr = expect.stringContaining(text)
-  expect(ended).toMatchObject({ code: 1, stdout: '', stderr, left: [] })
-})
+])(
+  'with %s, the install script fails without running anything or leaving files',
+  async (_name, machine, text) => {
+    const { dir } = release()
+    if ('isChanged' in machine) fs.copyFileSync(join(release().dir, ARCHIVE), join(dir, ARCHIVE))
+    const ended = await run(await (await nodesOf(dir)).script(), machine)
+    const stderr = expect.stringContaining(text)
+    expect(ended).toMatchObject({ code: 1, stdout: '', stderr, left: [] })
+  },
+)
 
 test('a truncated install script runs no command', () => {
   const cwd = folder()
-  const script = installScript('https://piko.invalid', '').trimEnd()
+  const script = renderInstallScript('https://piko.invalid', '').trimEnd()
   for (let i = 0; i < script.length; i++) {
     const isNearAnEnd = i < 300 || i > script.length - 30 || script[i] === '\n'
     if (isNearAnEnd || Math.random() < 0.02) fs.writeFileSync(join(cwd, `${i}`), script.slice(0, i))

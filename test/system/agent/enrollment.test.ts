@@ -27,7 +27,7 @@ import { listenOn } from '../../support/sdk.ts'
 import { stateFolder } from '../../support/state-folder.ts'
 import { runPiko } from '../../support/run-piko.ts'
 
-/** Agents that enroll with a join key. */
+/** Settings for agents that enroll with a join key. */
 
 const PUMP = { params: { name: 'pump-1' } }
 const USED_UP = '403: the join key is used up'
@@ -47,8 +47,8 @@ function foreignAgent(url, joinKey) {
     const proof = { name, machine, challenge, signature, public_key: raw.toString('base64url') }
     const body = JSON.stringify({ ...proof, join_key: joinKey, ...changes })
     const response = await fetch(`${url}/piko/v1/enroll`, { method: 'POST', body })
-    const isPassing = response.headers.has('retry-after')
-    return { status: response.status, isPassing, ...(await response.json()) }
+    const isDelivering = response.headers.has('retry-after')
+    return { status: response.status, isDelivering, ...(await response.json()) }
   }
 }
 
@@ -125,23 +125,26 @@ test("concurrent enrollments on two nodes never exceed a join key's uses or enro
   expect(await race(nodes, joinKey, names)).toEqual({ enrolled: 20, [USED_UP]: 4 })
 })
 
-test.each(['n1', 'n2'])('an enrollment batch left unfinished by a killed node (%s) is completed before the next batch', async (nodeId) => {
-  const node = await startEnrollingNode()
-  const joinKey = await makeJoinKey(node)
-  const [{ id }] = (await node.api.get('listJoinKeys')).join_keys
-  const origin = { joinKeyId: id, enrolledAtMs: 1 }
-  const agent = { publicKey: 'key', state: 'approved', labels: {}, listen: ['pump-1'], ...origin }
-  const { records } = node.server.parts
-  const entries = [{ key: 'pump-1', agent, address: '' }]
-  await records.put(ENROLLMENT_LEDGER, 'last', { nodeId, entries })
+test.each(['n1', 'n2'])(
+  'an enrollment batch left unfinished by a killed node (%s) is completed before the next batch',
+  async (nodeId) => {
+    const node = await startEnrollingNode()
+    const joinKey = await makeJoinKey(node)
+    const [{ id }] = (await node.api.get('listJoinKeys')).join_keys
+    const origin = { joinKeyId: id, enrolledAtMs: 1 }
+    const agent = { publicKey: 'key', state: 'approved', labels: {}, listen: ['pump-1'], ...origin }
+    const { records } = node.server.parts
+    const entries = [{ key: 'pump-1', agent, address: '' }]
+    await records.put(ENROLLMENT_LEDGER, 'last', { nodeId, entries })
 
-  expect(await outcomeOf(enrollAt(node.url, 'pump-2', joinKey))).toBe(USED_UP)
-  expect(records.get(AGENT, 'pump-1')?.value).toEqual(agent)
-  // The ledger still has the entry, and must not bring the agent back.
-  await node.api.get('clearAgent', PUMP)
-  expect(await outcomeOf(enrollAt(node.url, 'pump-2', joinKey))).toBe(USED_UP)
-  expect(records.get(AGENT, 'pump-1')).toBeUndefined()
-})
+    expect(await outcomeOf(enrollAt(node.url, 'pump-2', joinKey))).toBe(USED_UP)
+    expect(records.get(AGENT, 'pump-1')?.value).toEqual(agent)
+    // The ledger still has the entry, and must not bring the agent back.
+    await node.api.get('clearAgent', PUMP)
+    expect(await outcomeOf(enrollAt(node.url, 'pump-2', joinKey))).toBe(USED_UP)
+    expect(records.get(AGENT, 'pump-1')).toBeUndefined()
+  },
+)
 
 test('an agent connects only after approval, and removing it closes its tunnels on all nodes', async () => {
   const nodes = await startEnrollingCluster(2)
@@ -229,8 +232,8 @@ test('invalid enrollment requests are rejected, and a flood of them rate-limits 
   const node = await startEnrollingNode()
   const ask = foreignAgent(node.url, await makeJoinKey(node))
   expect(await ask()).toMatchObject({ status: 200, expires_in: 3_600 })
-  expect(await ask({ signature: 'AA' })).toMatchObject({ status: 403, isPassing: false })
-  expect(await ask({ challenge: 'old' })).toMatchObject({ status: 403, isPassing: true })
+  expect(await ask({ signature: 'AA' })).toMatchObject({ status: 403, isDelivering: false })
+  expect(await ask({ challenge: 'old' })).toMatchObject({ status: 403, isDelivering: true })
   const malformed = [{ name: 'a--b' }, { public_key: `${'A'.repeat(42)}B` }, { machine: 'a\nb' }]
   for (const changes of [...malformed, { signature: 1 }]) {
     expect(await ask(changes)).toMatchObject({ status: 400 })
@@ -239,7 +242,7 @@ test('invalid enrollment requests are rejected, and a flood of them rate-limits 
   await eventually(async () => {
     const asked = Array.from({ length: 30 }, async () => stranger({ signature: 'AA' }))
     const answers = await Promise.all(asked)
-    expect(answers).toContainEqual(expect.objectContaining({ status: 429, isPassing: true }))
+    expect(answers).toContainEqual(expect.objectContaining({ status: 429, isDelivering: true }))
   })
   expect(await ask()).toMatchObject({ status: 200 })
 })

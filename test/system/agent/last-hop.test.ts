@@ -169,11 +169,14 @@ test('an HTTP/2 service receives the rewritten :authority and the health checks'
 test.each([
   [[404, 403, 403], 1],
   [[200, 403], 0],
-])('first responses with the statuses %j make the agent log %i hints about the Host header', async (statuses, count) => {
-  const { proxy, log } = await byAgent(await listening())
-  for (const status of statuses) await send(proxy, { path: `/${status}` })
-  expect(log.count(HOST_HINT)).toBe(count)
-})
+])(
+  'first responses with the statuses %j make the agent log %i hints about the Host header',
+  async (statuses, count) => {
+    const { proxy, log } = await byAgent(await listening())
+    for (const status of statuses) await send(proxy, { path: `/${status}` })
+    expect(log.count(HOST_HINT)).toBe(count)
+  },
+)
 
 test('a reload applies a changed request header value', async () => {
   const addr = await listening()

@@ -140,27 +140,30 @@ async function isAlive(connection) {
 test.each([
   ['alone', {}],
   ['and another setting, while the agent cannot reconnect,', { flags: ['--timeout=9s'] }],
-])('changing the allowlist %s closes only the connections that it no longer permits', async (_, options) => {
-  const [kept, struck] = await Promise.all([startEcho(), startEcho()])
-  const node = await startServer()
-  const door = createServer((socket) =>
-    pipeline(socket, connect(node.addresses.upstream), socket, () => {}),
-  )
-  await once(door.listen(0, '127.0.0.1'), 'listening')
-  const upstream = door.address()
-  const { agent } = await startNetworkAgent(upstream, [kept.target, struck.target])
-  await expect.poll(async () => (await new ApiClient(node).get('listEndpoints')).total).toBe(1)
-  const open = async (target) => dial(ENDPOINT, { url: urlOf(node.addresses.proxy), target })
-  const [stays, ends] = await Promise.all([open(kept.target), open(struck.target)])
-  onTestFinished(() => void stays.destroy())
-  const ended = Promise.all([once(ends.resume(), 'error'), once(struck.sockets[0], 'error')])
-  door.close()
-  agent.reload(networkConfig(upstream, [kept.target], options))
-  await expect(open(struck.target)).rejects.toMatchObject({ status: 403 })
-  await ended
-  await isAlive(stays)
-  expect(struck.sockets).toHaveLength(1)
-})
+])(
+  'changing the allowlist %s closes only the connections that it no longer permits',
+  async (_, options) => {
+    const [kept, struck] = await Promise.all([startEcho(), startEcho()])
+    const node = await startServer()
+    const door = createServer((socket) =>
+      pipeline(socket, connect(node.addresses.upstream), socket, () => {}),
+    )
+    await once(door.listen(0, '127.0.0.1'), 'listening')
+    const upstream = door.address()
+    const { agent } = await startNetworkAgent(upstream, [kept.target, struck.target])
+    await expect.poll(async () => (await new ApiClient(node).get('listEndpoints')).total).toBe(1)
+    const open = async (target) => dial(ENDPOINT, { url: urlOf(node.addresses.proxy), target })
+    const [stays, ends] = await Promise.all([open(kept.target), open(struck.target)])
+    onTestFinished(() => void stays.destroy())
+    const ended = Promise.all([once(ends.resume(), 'error'), once(struck.sockets[0], 'error')])
+    door.close()
+    agent.reload(networkConfig(upstream, [kept.target], options))
+    await expect(open(struck.target)).rejects.toMatchObject({ status: 403 })
+    await ended
+    await isAlive(stays)
+    expect(struck.sockets).toHaveLength(1)
+  },
+)
 
 test('removing a network from the config closes its connections immediately', async () => {
   const echo = await startEcho()

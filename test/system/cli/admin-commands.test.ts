@@ -77,7 +77,7 @@ test('piko admin warns about nodes that have not received a change', async () =>
   const n1 = await startServer([secret, '--state-dir', stateFolder()])
   const join = `--cluster.join=${formatHostPort(n1.addresses.gossip)}`
   const victim = await startNodeProcess('victim', [secret, join])
-  await n1.log.entry('node told its address', (fields) => fields['node-id'] === 'victim')
+  await n1.log.entry('node advertised an address', (fields) => fields['node-id'] === 'victim')
   await victim.program.stop('SIGKILL')
   expect(await piko(n1, 'admin block shop')).toMatchObject({
     code: 0,

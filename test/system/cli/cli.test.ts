@@ -106,16 +106,19 @@ test.each([
     /^FILE:1:13: upstream: auth: no other verification key/,
   ],
   ['a __proto__ key', ['server'], '__proto__: { a: 1 }\n', /^FILE:1:1: unknown key/],
-])('a config file with %s is rejected with its location and exit code 2', async (_what, words, text, says) => {
-  const folder = mkdtempSync(join(tmpdir(), 'piko-cli-'))
-  onTestFinished(() => rmSync(folder, { recursive: true }))
-  const file = join(folder, 'piko.yaml')
-  writeFileSync(file, text)
-  const { code, stdout, stderr } = await runPiko([...words, '--config.path', file])
-  expect({ code, stdout }).toEqual({ code: 2, stdout: '' })
-  expect(stderr.replaceAll(file, 'FILE')).toMatch(says)
-  expect(stderr).not.toMatch(/hunter2|^ +at |node:internal/m)
-})
+])(
+  'a config file with %s is rejected with its location and exit code 2',
+  async (_what, words, text, says) => {
+    const folder = mkdtempSync(join(tmpdir(), 'piko-cli-'))
+    onTestFinished(() => rmSync(folder, { recursive: true }))
+    const file = join(folder, 'piko.yaml')
+    writeFileSync(file, text)
+    const { code, stdout, stderr } = await runPiko([...words, '--config.path', file])
+    expect({ code, stdout }).toEqual({ code: 2, stdout: '' })
+    expect(stderr.replaceAll(file, 'FILE')).toMatch(says)
+    expect(stderr).not.toMatch(/hunter2|^ +at |node:internal/m)
+  },
+)
 
 test('a port that is already in use is reported, with exit code 1', async () => {
   const taken = createServer().listen(0, '127.0.0.1')

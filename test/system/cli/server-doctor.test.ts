@@ -33,7 +33,7 @@ async function startPair(flags: readonly string[]): Promise<RunningServer> {
   const n1 = await startLasting([...flags, '--cluster.node-id', 'n1'])
   const join = `--cluster.join=${formatHostPort(n1.addresses.gossip)}`
   await startLasting([...flags, '--cluster.node-id', 'n2', join])
-  await n1.log.entry('node told its address', (fields) => fields['node-id'] === 'n2')
+  await n1.log.entry('node advertised an address', (fields) => fields['node-id'] === 'n2')
   return n1
 }
 
@@ -114,7 +114,7 @@ test('piko server doctor detects a node that a peer cannot reach', async () => {
   const n1 = await startLasting(['--cluster.node-id', 'n1'])
   const join = `--cluster.join=${formatHostPort(n1.addresses.gossip)}`
   const victim = await startNodeProcess('victim', [join])
-  await n1.log.entry('node told its address', (fields) => fields['node-id'] === 'victim')
+  await n1.log.entry('node advertised an address', (fields) => fields['node-id'] === 'victim')
   await victim.program.stop('SIGKILL')
   await n1.log.logged('node unreachable')
   const { code, found } = await findings(n1)
@@ -128,7 +128,7 @@ test('piko server doctor detects an advertised admin address that points at anot
   const { admin, gossip } = n1.addresses
   const flags = ['--cluster.node-id', 'n2', '--admin.advertise-addr', formatHostPort(admin)]
   await startLasting([...flags, '--cluster.join', formatHostPort(gossip)])
-  await n1.log.logged('node told its address', 2)
+  await n1.log.logged('node advertised an address', 2)
   const { code, found } = await findings(n1)
   const detail = expect.stringMatching(/the admin address of n2, \S+, leads to another node: /)
   expect(found).toEqual([expect.objectContaining({ check: 'admin', status: 'error', detail })])
@@ -138,21 +138,24 @@ test('piko server doctor detects an advertised admin address that points at anot
 test.each([
   ["the local node's own", async (own: string) => own, 'leads to another node'],
   ['closed', async () => formatHostPort(await freeAddress()), 'bad status: 502'],
-])("when a peer's loopback admin address is %s, --forward fails but doctor still gets its report", async (_, address, why) => {
-  const secret = ['--cluster.secret', 's'.repeat(32)]
-  const n1 = await startLasting([...secret, '--cluster.node-id', 'n1'])
-  const own = formatHostPort(n1.addresses.admin)
-  const flags = ['--cluster.node-id', 'n2', '--admin.advertise-addr', await address(own)]
-  await startServer([...secret, ...flags, '--cluster.join', formatHostPort(n1.addresses.gossip)])
-  await n1.log.logged('node told its address', 2)
-  const status = ['status', 'cluster', 'node', 'local', `--server.url=http://${own}`]
-  const { code, stderr } = await runPiko([...status, '--forward=n2'])
-  expect([code, stderr]).toEqual([1, expect.stringContaining(why)])
-  expect((await fetch(`http://${own}/ready?forward=n2`)).status).toBe(502)
-  // Only n2 lacks a state_dir, so this is its own report.
-  const detail = expect.stringMatching(/^n2: no state_dir/)
-  expect((await findings(n1)).found).toEqual([expect.objectContaining({ detail })])
-})
+])(
+  "when a peer's loopback admin address is %s, --forward fails but doctor still gets its report",
+  async (_, address, why) => {
+    const secret = ['--cluster.secret', 's'.repeat(32)]
+    const n1 = await startLasting([...secret, '--cluster.node-id', 'n1'])
+    const own = formatHostPort(n1.addresses.admin)
+    const flags = ['--cluster.node-id', 'n2', '--admin.advertise-addr', await address(own)]
+    await startServer([...secret, ...flags, '--cluster.join', formatHostPort(n1.addresses.gossip)])
+    await n1.log.logged('node advertised an address', 2)
+    const status = ['status', 'cluster', 'node', 'local', `--server.url=http://${own}`]
+    const { code, stderr } = await runPiko([...status, '--forward=n2'])
+    expect([code, stderr]).toEqual([1, expect.stringContaining(why)])
+    expect((await fetch(`http://${own}/ready?forward=n2`)).status).toBe(502)
+    // Only n2 lacks a state_dir, so this is its own report.
+    const detail = expect.stringMatching(/^n2: no state_dir/)
+    expect((await findings(n1)).found).toEqual([expect.objectContaining({ detail })])
+  },
+)
 
 test('piko server doctor skips the checks that older nodes do not support', async () => {
   const node = { id: 'n1', status: 'active' }

@@ -119,20 +119,26 @@ test.each([
   ['--log.level=error', '--proxy.access-log.level=debug', { started: false, request: false }],
   ['--log.level=info', '--proxy.access-log.disable', { started: true, request: false }],
   ['--log.level=error', '--proxy.access-log.level=error', { started: false, request: true }],
-])('the flags %s %s control whether startup and access log lines are written', async (level, other, logged) => {
-  // A program that logs nothing does not say which port it took.
-  const { proxyPort } = await freePorts('proxyPort')
-  const bind = ['proxy', 'upstream', 'admin', 'cluster.gossip'].map(
-    (port) => `--${port}.bind-addr=127.0.0.1:${port === 'proxy' ? proxyPort : 0}`,
-  )
-  const node = new RunningProgram([BUNDLE, 'server', ...bind, level, other])
-  const ask = async (): Promise<number> =>
-    fetch(`http://127.0.0.1:${proxyPort}/`, { headers: { 'x-piko-endpoint': 'unserved' } }).then(
-      ({ status }) => status,
-      async () => ask(),
+])(
+  'the flags %s %s control whether startup and access log lines are written',
+  async (level, other, logged) => {
+    // A program that logs nothing does not say which port it took.
+    const { proxyPort } = await freePorts('proxyPort')
+    const bind = ['proxy', 'upstream', 'admin', 'cluster.gossip'].map(
+      (port) => `--${port}.bind-addr=127.0.0.1:${port === 'proxy' ? proxyPort : 0}`,
     )
-  expect(await ask()).toBe(502)
-  const { stderr } = await node.stop('SIGTERM')
-  const lines = { started: stderr.includes('node started'), request: stderr.includes('"request":') }
-  expect(lines).toEqual(logged)
-})
+    const node = new RunningProgram([BUNDLE, 'server', ...bind, level, other])
+    const ask = async (): Promise<number> =>
+      fetch(`http://127.0.0.1:${proxyPort}/`, { headers: { 'x-piko-endpoint': 'unserved' } }).then(
+        ({ status }) => status,
+        async () => ask(),
+      )
+    expect(await ask()).toBe(502)
+    const { stderr } = await node.stop('SIGTERM')
+    const lines = {
+      started: stderr.includes('node started'),
+      request: stderr.includes('"request":'),
+    }
+    expect(lines).toEqual(logged)
+  },
+)

@@ -28,14 +28,16 @@ async function isReady(node: ClusterMember): Promise<boolean> {
 /** Resolves when every one has met the others. */
 async function areOne(nodes: readonly ClusterMember[]): Promise<void> {
   const others = nodes.length - 1
-  await Promise.all(nodes.map(async ({ log }) => log.logged('node told its address', 2 * others)))
+  await Promise.all(
+    nodes.map(async ({ log }) => log.logged('node advertised an address', 2 * others)),
+  )
 }
 
 test('a node whose join list contains only itself starts immediately', async () => {
   const gossip = await freeAddress()
   const node = await startMember('n1', at(gossip, `localhost:${gossip.port}`))
   expect(await isReady(node)).toBe(true)
-  expect(node.log.fieldsOf('no other node to join yet; still looking')).toMatchObject([
+  expect(node.log.injectHeaders('no other node to join yet; still looking')).toMatchObject([
     { tried: `${formatHostPort(gossip)} (this node)` },
   ])
 })
@@ -93,7 +95,7 @@ test.each([
     const [gossip, later] = await Promise.all([freeAddress(), freeAddress()])
     const virtual = await startVirtualAddress([gossip, later])
     const first = await startMember('n1', [...at(gossip, virtual), ...secret])
-    expect(first.log.fieldsOf('join address leads back to this node')).toEqual([
+    expect(first.log.injectHeaders('join address leads back to this node')).toEqual([
       { address: virtual },
     ])
     // Datagrams to the virtual address reach the first node for ever; so the second has no list.
@@ -117,7 +119,7 @@ test('a node that is waiting to join logs the addresses that it tried, and is no
     ...PATIENT,
   ])
   await log.logged('waiting for the nodes to join')
-  const [said] = log.fieldsOf('waiting for the nodes to join')
+  const [said] = log.injectHeaders('waiting for the nodes to join')
   expect(said?.['tried']).toMatch(`${silent} (connection refused), nowhere.invalid (`)
   const ready = await fetch(`http://${formatHostPort(admin)}/ready`)
   expect(ready.status).toBe(503)

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { expect, onTestFinished, test } from 'vitest'
 import type { ClusterMember } from '../../support/cluster.ts'
 import { KeyRing } from '../../../src/server/membership/key-ring.ts'
-import { DatagramSeal } from '../../../src/server/membership/datagram-seal.ts'
+import { DatagramCipher } from '../../../src/server/membership/datagram-cipher.ts'
 import { randomBelow } from '../../../src/std/prng.ts'
 import { dialPort } from '../../support/piko.ts'
 import { adminPage, metricOf, startCluster, startMember } from '../../support/cluster.ts'
@@ -145,7 +145,7 @@ test('with a cluster secret, an unencrypted or replayed datagram gets no reply',
   })) as [ClusterMember]
   const before = await knowledgeOf(n1)
   const stranger = await Stranger.arrive()
-  const member = new DatagramSeal(new KeyRing([SECRET]))
+  const member = new DatagramCipher(new KeyRing([SECRET]))
   for (let round = 0; round < ROUNDS; round++) {
     for (const bytes of hostile([open, foreign, own], PER_ROUND)) stranger.send(n1, bytes)
     stranger.send(n1, open)

@@ -72,7 +72,7 @@ test('joining succeeds if any one of the join addresses responds', async () => {
   const n1 = await startMember('n1')
   const join = ['127.0.0.1:1', 'nowhere.invalid', formatHostPort(n1.addresses.gossip)].join(',')
   const n2 = await startMember('n2', ['--cluster.join', join])
-  await n2.log.logged('node told its address', 2)
+  await n2.log.logged('node advertised an address', 2)
   expect(await nodesSeenBy(n2)).toEqual(['n1 active', 'n2 active'])
 })
 
@@ -100,7 +100,7 @@ test('with abort_if_join_fails=false, a node starts alone and joins its peers on
     address,
     '--cluster.abort-if-join-fails=false',
   ])
-  const [said] = early.log.fieldsOf('failed to join the cluster; retrying')
+  const [said] = early.log.injectHeaders('failed to join the cluster; retrying')
   expect(said).toMatchObject({ tried: `${address} (connection refused)` })
   const late = await startMember('late', ['--cluster.gossip.bind-addr', address])
   await Promise.all([early, late].map(async ({ log }) => log.logged('node joined')))
@@ -127,16 +127,13 @@ test.each([
   ['also accepts the new secret', secret('old'), secret('old', 'new')],
   ['sends with the new secret', secret('old', 'new'), secret('new', 'old')],
   ['has dropped the old secret', secret('new', 'old'), secret('new')],
-])(
-  'during a secret rotation, a node that %s still joins the cluster',
-  async (...row) => {
-    const [, before, after] = row
-    const n1 = await startMember('n1', before)
-    const n2 = await startMember('n2', [...joining(n1), ...after])
-    await n1.log.logged('node joined')
-    expect(await answersAcross(n1, n2)).toEqual(['hello', 'hello'])
-  },
-)
+])('during a secret rotation, a node that %s still joins the cluster', async (...row) => {
+  const [, before, after] = row
+  const n1 = await startMember('n1', before)
+  const n2 = await startMember('n2', [...joining(n1), ...after])
+  await n1.log.logged('node joined')
+  expect(await answersAcross(n1, n2)).toEqual(['hello', 'hello'])
+})
 
 test('?forward proxies an admin request from any node to any other', async () => {
   const [n1, n2] = (await startCluster(2)) as [ClusterMember, ClusterMember]

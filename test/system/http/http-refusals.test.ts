@@ -109,10 +109,14 @@ test('no request pipelined after a rejected or final request is executed', LONG,
   expect(await tryTable(own, counts)).toEqual([])
 })
 
-test('no request pipelined after a rejected or final request is executed when requests are relayed', LONG, async () => {
-  const { counts, relayed } = await startPlaces()
-  expect(await tryTable(relayed, counts)).toEqual([])
-})
+test(
+  'no request pipelined after a rejected or final request is executed when requests are relayed',
+  LONG,
+  async () => {
+    const { counts, relayed } = await startPlaces()
+    expect(await tryTable(relayed, counts)).toEqual([])
+  },
+)
 
 const statusesOf = (text: string) =>
   [...text.matchAll(/HTTP\/1\.1 (\d{3}) /g)].map(([, status]) => Number(status))
@@ -142,17 +146,21 @@ const REFUSED_HANDSHAKES: readonly LastMessage[] = [
   },
 ]
 
-test('upstream port: a handshake pipelined after a rejected request registers no listener', LONG, async () => {
-  const node = await startServer()
-  for (const last of REFUSED_HANDSHAKES) {
-    const seen = await tryCell(node.addresses.upstream, last, { front: '', behind: REGISTER })
-    expect([last.name, seen]).toEqual([last.name, { [last.status]: REPETITIONS }])
-  }
-  const last = await dialPort(node.addresses.upstream)
-  last.send(REGISTER.replace('behind', 'last'))
-  await node.log.logged('upstream connected')
-  expect(JSON.stringify(node.log.everything())).not.toContain('behind')
-})
+test(
+  'upstream port: a handshake pipelined after a rejected request registers no listener',
+  LONG,
+  async () => {
+    const node = await startServer()
+    for (const last of REFUSED_HANDSHAKES) {
+      const seen = await tryCell(node.addresses.upstream, last, { front: '', behind: REGISTER })
+      expect([last.name, seen]).toEqual([last.name, { [last.status]: REPETITIONS }])
+    }
+    const last = await dialPort(node.addresses.upstream)
+    last.send(REGISTER.replace('behind', 'last'))
+    await node.log.logged('upstream connected')
+    expect(JSON.stringify(node.log.everything())).not.toContain('behind')
+  },
+)
 
 test(
   'admin port: a rejection is sent after the earlier pipelined responses, and nothing follows it',
@@ -221,7 +229,7 @@ test("a rejected request's cause is sent to the client, counted in a metric and 
     expect([error, await metricOf(node, metric)]).toEqual([error, 2])
   }
   // One line for each cause, though each came twice.
-  expect(node.log.fieldsOf('request refused')).toEqual(
+  expect(node.log.injectHeaders('request refused')).toEqual(
     NAMED_CAUSES.map(([reason]) => ({ reason, 'client-ip': '127.0.0.1', total: 1 })),
   )
 })

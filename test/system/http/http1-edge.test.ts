@@ -83,15 +83,18 @@ test('a CONNECT request is rejected with 400', async () => {
 test.each([
   ['CONNECT', 'CONNECT a.example:443 HTTP/1.1\r\nHost: a.example:443\r\n\r\n'],
   ['a bad upgrade', 'GET / HTTP/1.1\r\nHost: a,b\r\nConnection: Upgrade\r\nUpgrade: x\r\n\r\n'],
-])('the node keeps serving when a client resets its connection after %s was rejected', async (_name, bytes) => {
-  const { piko, service } = await pikoWithRawService()
-  const client = await piko.dial()
-  client.send(bytes)
-  expect((await client.message()).status).toBe(400)
-  client.reset()
-  const { answer } = await passage(piko, service, `GET / HTTP/1.1\r\n${TO}\r\n`)
-  expect(answer.body.toString()).toBe('hi')
-})
+])(
+  'the node keeps serving when a client resets its connection after %s was rejected',
+  async (_name, bytes) => {
+    const { piko, service } = await pikoWithRawService()
+    const client = await piko.dial()
+    client.send(bytes)
+    expect((await client.message()).status).toBe(400)
+    client.reset()
+    const { answer } = await passage(piko, service, `GET / HTTP/1.1\r\n${TO}\r\n`)
+    expect(answer.body.toString()).toBe('hi')
+  },
+)
 
 test('an absolute-form target is converted to origin-form, and its host overrides the Host header', async () => {
   const { piko, service } = await pikoWithRawService()

@@ -34,19 +34,22 @@ test('an HTTP/1.0 client gets no 1xx responses', async () => {
 
 const EXPECTING = `POST / HTTP/1.1\r\n${TO}Expect: 100-continue\r\nContent-Length: 4\r\n\r\n`
 
-test.each([417, 413])('a %i response to Expect: 100-continue closes the connection, since the body was never sent', async (status) => {
-  const { piko, service } = await pikoWithRawService()
-  const client = await piko.dial()
-  client.send(EXPECTING)
-  const peer = await service.connection()
-  await peer.head()
-  peer.send(`HTTP/1.1 ${status} No\r\nContent-Length: 0\r\n\r\n`)
-  const answer = await client.message()
-  expect(answer.status).toBe(status)
-  // Else the client's next request could be taken for the body that it never sent.
-  expect(lineValue(answer.lines, 'connection')).toBe('close')
-  expect(await client.ending()).toBe('end')
-})
+test.each([417, 413])(
+  'a %i response to Expect: 100-continue closes the connection, since the body was never sent',
+  async (status) => {
+    const { piko, service } = await pikoWithRawService()
+    const client = await piko.dial()
+    client.send(EXPECTING)
+    const peer = await service.connection()
+    await peer.head()
+    peer.send(`HTTP/1.1 ${status} No\r\nContent-Length: 0\r\n\r\n`)
+    const answer = await client.message()
+    expect(answer.status).toBe(status)
+    // Else the client's next request could be taken for the body that it never sent.
+    expect(lineValue(answer.lines, 'connection')).toBe('close')
+    expect(await client.ending()).toBe('end')
+  },
+)
 
 test.each(WAYS)('%s: reason phrases and header name casing are preserved', async (_way, start) => {
   const { client, service } = await startWay(start)

@@ -52,7 +52,7 @@ async function outcomesOf(proxy: HostPort, attempt: Http2Attempt, paths: Positio
       path === '/refused' ? attempt.frames(id, path) : [get(id, path)],
     ),
   )
-  const responses = await Promise.all(streams.map(async ({ id }) => client.responseTo(id)))
+  const responses = await Promise.all(streams.map(async ({ id }) => client.buildResponse(id)))
   client.socket.destroy()
   return responses.map(({ outcome }) => outcome).join(', ')
 }
@@ -93,13 +93,17 @@ async function tryTable(proxy: HostPort, counts: Map<string, number>, paths: Pos
 
 const LONG = { timeout: 120_000 + REPETITIONS * 4_000 }
 
-test('HTTP/2: a service receives only the requests that were sent, and none smuggled inside them', LONG, async () => {
-  const { service, counts } = await startService()
-  const [own, other] = (await startCluster(2)) as [ClusterMember, ClusterMember]
-  await startAgent(own.addresses.upstream, service)
-  await knowsEndpoint(other, own.id)
-  for (const paths of POSITIONS) {
-    expect(await tryTable(own.addresses.proxy, counts, paths)).toEqual([])
-    expect(await tryTable(other.addresses.proxy, counts, paths)).toEqual([])
-  }
-})
+test(
+  'HTTP/2: a service receives only the requests that were sent, and none smuggled inside them',
+  LONG,
+  async () => {
+    const { service, counts } = await startService()
+    const [own, other] = (await startCluster(2)) as [ClusterMember, ClusterMember]
+    await startAgent(own.addresses.upstream, service)
+    await knowsEndpoint(other, own.id)
+    for (const paths of POSITIONS) {
+      expect(await tryTable(own.addresses.proxy, counts, paths)).toEqual([])
+      expect(await tryTable(other.addresses.proxy, counts, paths)).toEqual([])
+    }
+  },
+)

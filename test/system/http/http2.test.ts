@@ -51,47 +51,56 @@ test('HTTP/2: an empty request body that ends before it is read is forwarded', a
   })
   const client = await dialHttp2(node.addresses.proxy, 5000)
   client.send(frames.head(1, http2Head('POST', '/')), frames.data(1, '', { end: true }))
-  expect(await client.responseTo(1)).toMatchObject({ outcome: '200' })
+  expect(await client.buildResponse(1)).toMatchObject({ outcome: '200' })
 })
 
-test.each([0, 5, 200_000])('HTTP/2: a %d-byte response sent before the request ends keeps its trailers', async (size) => {
-  const { session } = await started((_request, response) => {
-    response.writeHead(200).addTrailers({ 'grpc-status': '3' })
-    response.end(Buffer.alloc(size))
-  })
-  const stream = openStream(session, { ':method': 'POST' })
-  stream.write('not the end')
-  const trailers = vi.fn<(fields: object) => void>()
-  await once(stream.on('trailers', trailers).resume(), 'close')
-  expect(trailers.mock.lastCall?.[0]).toMatchObject({ 'grpc-status': '3' })
-})
+test.each([0, 5, 200_000])(
+  'HTTP/2: a %d-byte response sent before the request ends keeps its trailers',
+  async (size) => {
+    const { session } = await started((_request, response) => {
+      response.writeHead(200).addTrailers({ 'grpc-status': '3' })
+      response.end(Buffer.alloc(size))
+    })
+    const stream = openStream(session, { ':method': 'POST' })
+    stream.write('not the end')
+    const trailers = vi.fn<(fields: object) => void>()
+    await once(stream.on('trailers', trailers).resume(), 'close')
+    expect(trailers.mock.lastCall?.[0]).toMatchObject({ 'grpc-status': '3' })
+  },
+)
 
-test.each(RESET_CODES)('HTTP/2: a request body reset with code %d reaches the service as incomplete', async (code) => {
-  const { node, service } = await started((request, response) => {
-    request.once('data', () => response.flushHeaders())
-  })
-  const client = await dialHttp2(node.addresses.proxy)
-  client.send(frames.head(1, http2Head('POST', '/')), frames.data(1, 'the first half'))
-  await client.first(({ id }) => id === 1)
-  const request = service.requests[0] as IncomingMessage
-  const closed = new Promise((resolve) => request.once('close', resolve))
-  client.send(frames.reset(1, code))
-  await closed
-  expect(request.complete).toBe(false)
-})
+test.each(RESET_CODES)(
+  'HTTP/2: a request body reset with code %d reaches the service as incomplete',
+  async (code) => {
+    const { node, service } = await started((request, response) => {
+      request.once('data', () => response.flushHeaders())
+    })
+    const client = await dialHttp2(node.addresses.proxy)
+    client.send(frames.head(1, http2Head('POST', '/')), frames.data(1, 'the first half'))
+    await client.first(({ id }) => id === 1)
+    const request = service.requests[0] as IncomingMessage
+    const closed = new Promise((resolve) => request.once('close', resolve))
+    client.send(frames.reset(1, code))
+    await closed
+    expect(request.complete).toBe(false)
+  },
+)
 
-test.each(RESET_CODES)('HTTP/2: resets with code %d count towards max_resets even if the stream has unread data', async (code) => {
-  const { node } = await started(empty, ['--proxy.http2.max-resets', '20'])
-  const client = await dialHttp2(node.addresses.proxy, 5000)
-  const post = http2Head('POST', '/')
-  const cancel = (id: number) => [
-    frames.head(id, post),
-    frames.data(id, 'a'),
-    frames.reset(id, code),
-  ]
-  client.send(...Array.from({ length: 40 }, (_, i) => cancel(2 * i + 1)).flat())
-  expect(await client.responseTo(1)).toMatchObject({ outcome: 'goaway 11' })
-})
+test.each(RESET_CODES)(
+  'HTTP/2: resets with code %d count towards max_resets even if the stream has unread data',
+  async (code) => {
+    const { node } = await started(empty, ['--proxy.http2.max-resets', '20'])
+    const client = await dialHttp2(node.addresses.proxy, 5000)
+    const post = http2Head('POST', '/')
+    const cancel = (id: number) => [
+      frames.head(id, post),
+      frames.data(id, 'a'),
+      frames.reset(id, code),
+    ]
+    client.send(...Array.from({ length: 40 }, (_, i) => cancel(2 * i + 1)).flat())
+    expect(await client.buildResponse(1)).toMatchObject({ outcome: 'goaway 11' })
+  },
+)
 
 test('HTTP/2: a request that is cancelled immediately reaches no upstream', async () => {
   const { node } = await started(empty)
@@ -160,7 +169,7 @@ test('HTTP/2: cancelling many requests does not abort another request on the sam
     await client.settled()
   }
   client.send(frames.data(1, 'the end', { end: true }))
-  expect(await client.responseTo(1)).toMatchObject({ outcome: '200' })
+  expect(await client.buildResponse(1)).toMatchObject({ outcome: '200' })
 })
 
 test('HTTP/2: a client that cancels too many requests is disconnected and banned', async () => {
@@ -171,5 +180,5 @@ test('HTTP/2: a client that cancels too many requests is disconnected and banned
   expect((await ended)[0]).toBe(constants.NGHTTP2_ENHANCE_YOUR_CALM)
   await closed
   await node.log.logged('limit exceeded')
-  expect(node.log.fieldsOf('limit exceeded')).toMatchObject([{ limit: 'flood' }])
+  expect(node.log.injectHeaders('limit exceeded')).toMatchObject([{ limit: 'flood' }])
 })

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { knowsEndpoint, startBalancer, startCluster } from '../../support/cluster.ts'
-import { NO_HOST_LABEL } from '../../../src/std/host-label.ts'
+import { INVALID_HOST_LABEL_WARNING } from '../../../src/std/host-label.ts'
 import type { HostPort } from '../../../src/std/host-port.ts'
 import type { ClusterMember } from '../../support/cluster.ts'
 import { HttpService } from '../../support/http-service.ts'
@@ -77,8 +77,8 @@ test('a node warns about endpoint ids that differ only by case, or are not valid
   await register(node, ENDPOINT)
   const clients = 'clients have to name it in x-piko-endpoint'
   const variant = `this endpoint differs from Shop by case only: ${clients}`
-  const named = [variant, NO_HOST_LABEL].map((advice) =>
-    node.log.fieldsOf(advice).map((fields) => fields['endpoint-id']),
+  const named = [variant, INVALID_HOST_LABEL_WARNING].map((advice) =>
+    node.log.injectHeaders(advice).map((fields) => fields['endpoint-id']),
   )
   expect(named).toEqual([['shop'], ['a.b']])
 })
@@ -106,38 +106,41 @@ async function startWatched(upstream: HostPort, endpointId: string): Promise<Run
 test('an HTTP agent warns locally about an endpoint id that is not a valid host label', async () => {
   const node = await startServer()
   const agent = await startWatched(node.addresses.upstream, 'a.b')
-  expect(agent.log.fieldsOf(NO_HOST_LABEL)).toEqual([{ 'endpoint-id': 'a.b' }])
-  expect(agent.log.levelsOf(NO_HOST_LABEL)).toEqual(['warn'])
+  expect(agent.log.injectHeaders(INVALID_HOST_LABEL_WARNING)).toEqual([{ 'endpoint-id': 'a.b' }])
+  expect(agent.log.levelsOf(INVALID_HOST_LABEL_WARNING)).toEqual(['warn'])
   // The node has nothing to add.
   await agent.log.logged('connected')
   expect(agent.log.count('notice of a node')).toBe(0)
   // Clients of TCP name an endpoint exactly.
   const tcp = await startTcpAgent(node.addresses.upstream, { port: 9 }, { endpointId: 'a.b' })
-  expect(tcp.log.count(NO_HOST_LABEL)).toBe(0)
+  expect(tcp.log.count(INVALID_HOST_LABEL_WARNING)).toBe(0)
 })
 
 test.each([
   ['Foo', 'foo', 'Foo'],
   ['Äpfel, 100 % "quoted"', 'äpfel, 100 % "quoted"', 'Äpfel, 100 % "quoted"'],
-])('an agent warns once about an endpoint id that differs from %j only by case', async (first, second, shown) => {
-  const [owner, other] = (await startCluster(2)) as [ClusterMember, ClusterMember]
-  await register(owner, first)
-  await knowsEndpoint(other, 'n1', { endpointId: first })
-  // Both nodes say so, at each tunnel; the agent says it once.
-  const balanced = await startBalancer(() => [owner.addresses.upstream, other.addresses.upstream])
-  const agent = await startWatched(balanced, second)
-  await agent.log.logged('connected', 2)
-  const notice = `this endpoint differs from ${shown} by case only: ${clientsName}`
-  expect(agent.log.fieldsOf('notice of a node')).toEqual([{ 'endpoint-id': second, notice }])
-  expect(agent.log.levelsOf('notice of a node')).toEqual(['warn'])
-})
+])(
+  'an agent warns once about an endpoint id that differs from %j only by case',
+  async (first, second, shown) => {
+    const [owner, other] = (await startCluster(2)) as [ClusterMember, ClusterMember]
+    await register(owner, first)
+    await knowsEndpoint(other, 'n1', { endpointId: first })
+    // Both nodes say so, at each tunnel; the agent says it once.
+    const balanced = await startBalancer(() => [owner.addresses.upstream, other.addresses.upstream])
+    const agent = await startWatched(balanced, second)
+    await agent.log.logged('connected', 2)
+    const notice = `this endpoint differs from ${shown} by case only: ${clientsName}`
+    expect(agent.log.injectHeaders('notice of a node')).toEqual([{ 'endpoint-id': second, notice }])
+    expect(agent.log.levelsOf('notice of a node')).toEqual(['warn'])
+  },
+)
 
 test("an SDK listener logs the node's notice about an id that differs only by case", async () => {
   const { node, url } = await startNode()
   await register(node, ENDPOINT.toUpperCase())
   const logger = new LogWatch()
   await startListener(url, { logger })
-  expect(logger.fieldsOf('notice of a node')).toEqual([
+  expect(logger.injectHeaders('notice of a node')).toEqual([
     {
       'endpoint-id': ENDPOINT,
       notice: `this endpoint differs from ${ENDPOINT.toUpperCase()} by case only: ${clientsName}`,

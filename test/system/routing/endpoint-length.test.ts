@@ -48,25 +48,28 @@ test.each([
   ['256 letters', 'x'.repeat(256)],
   ['128 two-byte letters', 'ü'.repeat(128)],
   ['1000 letters', 'x'.repeat(1_000)],
-])('an endpoint id of %s is rejected on every route, with an error that states the limit', async (_what, id) => {
-  const nodes = await twoNodes()
-  const inPath = encodeURIComponent(id)
-  const error = '{"error":"endpoint id is longer than 255 bytes"}'
-  const refused = { status: 400, body: expect.stringContaining(error) }
-  for (const { addresses } of nodes) {
-    const route = { path: `/piko/v1/upstream/${inPath}`, upgrade: true }
-    expect(await knock(addresses.upstream, route)).toMatchObject(refused)
-    const fields = { 'x-piko-endpoint': Buffer.from(id).toString('latin1') }
-    expect(await knock(addresses.proxy, { fields })).toMatchObject(refused)
-    const tcp = { path: `/_piko/v1/tcp/${inPath}`, upgrade: true }
-    expect(await knock(addresses.proxy, tcp)).toMatchObject(refused)
-  }
-  const [{ addresses }] = nodes
-  const url = `http://127.0.0.1:${addresses.upstream.port}`
-  await expect(listen(id, { url })).rejects.toMatchObject({ status: 400 })
-  const dialUrl = `http://127.0.0.1:${addresses.proxy.port}`
-  await expect(dialEndpoint(id, { url: dialUrl })).rejects.toMatchObject({ status: 400 })
-})
+])(
+  'an endpoint id of %s is rejected on every route, with an error that states the limit',
+  async (_what, id) => {
+    const nodes = await twoNodes()
+    const inPath = encodeURIComponent(id)
+    const error = '{"error":"endpoint id is longer than 255 bytes"}'
+    const refused = { status: 400, body: expect.stringContaining(error) }
+    for (const { addresses } of nodes) {
+      const route = { path: `/piko/v1/upstream/${inPath}`, upgrade: true }
+      expect(await knock(addresses.upstream, route)).toMatchObject(refused)
+      const fields = { 'x-piko-endpoint': Buffer.from(id).toString('latin1') }
+      expect(await knock(addresses.proxy, { fields })).toMatchObject(refused)
+      const tcp = { path: `/_piko/v1/tcp/${inPath}`, upgrade: true }
+      expect(await knock(addresses.proxy, tcp)).toMatchObject(refused)
+    }
+    const [{ addresses }] = nodes
+    const url = `http://127.0.0.1:${addresses.upstream.port}`
+    await expect(listen(id, { url })).rejects.toMatchObject({ status: 400 })
+    const dialUrl = `http://127.0.0.1:${addresses.proxy.port}`
+    await expect(dialEndpoint(id, { url: dialUrl })).rejects.toMatchObject({ status: 400 })
+  },
+)
 
 test("a tenant's id counts towards the length limit of its endpoint ids", async () => {
   const nodes = await twoNodes(TENANTS)

@@ -185,17 +185,20 @@ describe.each(FAILURES)('service failure: $name', (failure) => {
   })
 })
 
-test.each(FAILURES)('$name: an SDK listener that forwards to the service reports the cause', async (failure) => {
-  const node = await startServer(nodeFlags(failure))
-  const logger = new LogWatch()
-  const url = `http://127.0.0.1:${node.addresses.upstream.port}`
-  const listener = await startListener(url, { logger })
-  listener.forwardTo(await failure.service())
-  await expectFailure(node, failure, failure.sdk.node)
-  const message = failure.cause === 'service_unreachable' ? 'unreachable' : 'failed'
-  const logged = await logger.entry(`service ${message}`, () => true)
-  expect(logged['reason']).toContain(failure.sdk.own)
-})
+test.each(FAILURES)(
+  '$name: an SDK listener that forwards to the service reports the cause',
+  async (failure) => {
+    const node = await startServer(nodeFlags(failure))
+    const logger = new LogWatch()
+    const url = `http://127.0.0.1:${node.addresses.upstream.port}`
+    const listener = await startListener(url, { logger })
+    listener.forwardTo(await failure.service())
+    await expectFailure(node, failure, failure.sdk.node)
+    const message = failure.cause === 'service_unreachable' ? 'unreachable' : 'failed'
+    const logged = await logger.entry(`service ${message}`, () => true)
+    expect(logged['reason']).toContain(failure.sdk.own)
+  },
+)
 
 test('without proxy.error_detail, clients get a generic error without the cause', async () => {
   const node = await startServer()

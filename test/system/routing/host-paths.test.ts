@@ -88,39 +88,44 @@ const WAYS: Record<string, () => Promise<{ proxy: HostPort; upstream: HostPort }
     startNodeProcess('n1', ['--workers=2', `--config.path=${settingsFile(YAML)}`]),
 }
 
-test.each(Object.keys(WAYS))('%s: no alternative spelling of a path reaches a denied endpoint or path', async (way) => {
-  const { proxy, upstream } = await WAYS[way]!()
-  const reached = await serve(upstream)
-  for (const path of ['/', '/api']) await expect.poll(async () => ask(proxy, path)).toMatch('|/')
-  const forged = { 'x-forwarded-prefix': '/forged', 'x-original-url': '/private' }
-  expect(await ask(proxy, '/api?x', forged)).toBe('/api|/?x')
-  const headers = { host: HOST, 'x-piko-endpoint': '', 'sec-fetch-mode': 'navigate' }
-  expect((await send(proxy, { path: '/api?x', headers })).headers.location).toBe('./api/?x')
-  expect(await ask(proxy, '/api/?x', headers)).toBe('/api|/?x')
-  expect(await ask(proxy, '/apix', forged)).toBe('|/apix')
-  expect(await ask(proxy, `http://${HOST}/api/x`, { host: 'other' })).toBe('/api|/x')
-  expect(await ask(proxy, '/api/_piko/v1/tcp/private', UPGRADE)).toBe('/api|/_piko/v1/tcp/private')
-  const session = await connectHttp2(proxy)
-  const overHttp2 = async (path: string) =>
-    askHttp2(session, { ':authority': HOST, ':path': path, 'x-piko-endpoint': '' })
-  expect((await overHttp2('/api/x')).headers.location).toBe('/api/next')
-  expect((await overHttp2('/x')).headers.location).toBe('/next')
-  reached.length = 0
-  const paths = [
-    '/private',
-    ...spellings('private'),
-    ...['/admin', ...spellings('admin')].map((path) => `/api${path}`),
-    ...CLIMBS.map((climb) => `/api${climb}private`),
-    '/api//evil.example/x',
-  ]
-  const statuses = new Set()
-  for (const path of paths) {
-    statuses.add(await ask(proxy, path)).add(await ask(proxy, path, UPGRADE))
-    statuses.add((await overHttp2(path)).status)
-  }
-  expect(reached).toEqual([])
-  expect(statuses).toEqual(new Set([400, 403]))
-})
+test.each(Object.keys(WAYS))(
+  '%s: no alternative spelling of a path reaches a denied endpoint or path',
+  async (way) => {
+    const { proxy, upstream } = await WAYS[way]!()
+    const reached = await serve(upstream)
+    for (const path of ['/', '/api']) await expect.poll(async () => ask(proxy, path)).toMatch('|/')
+    const forged = { 'x-forwarded-prefix': '/forged', 'x-original-url': '/private' }
+    expect(await ask(proxy, '/api?x', forged)).toBe('/api|/?x')
+    const headers = { host: HOST, 'x-piko-endpoint': '', 'sec-fetch-mode': 'navigate' }
+    expect((await send(proxy, { path: '/api?x', headers })).headers.location).toBe('./api/?x')
+    expect(await ask(proxy, '/api/?x', headers)).toBe('/api|/?x')
+    expect(await ask(proxy, '/apix', forged)).toBe('|/apix')
+    expect(await ask(proxy, `http://${HOST}/api/x`, { host: 'other' })).toBe('/api|/x')
+    expect(await ask(proxy, '/api/_piko/v1/tcp/private', UPGRADE)).toBe(
+      '/api|/_piko/v1/tcp/private',
+    )
+    const session = await connectHttp2(proxy)
+    const overHttp2 = async (path: string) =>
+      askHttp2(session, { ':authority': HOST, ':path': path, 'x-piko-endpoint': '' })
+    expect((await overHttp2('/api/x')).headers.location).toBe('/api/next')
+    expect((await overHttp2('/x')).headers.location).toBe('/next')
+    reached.length = 0
+    const paths = [
+      '/private',
+      ...spellings('private'),
+      ...['/admin', ...spellings('admin')].map((path) => `/api${path}`),
+      ...CLIMBS.map((climb) => `/api${climb}private`),
+      '/api//evil.example/x',
+    ]
+    const statuses = new Set()
+    for (const path of paths) {
+      statuses.add(await ask(proxy, path)).add(await ask(proxy, path, UPGRADE))
+      statuses.add((await overHttp2(path)).status)
+    }
+    expect(reached).toEqual([])
+    expect(statuses).toEqual(new Set([400, 403]))
+  },
+)
 
 test("a reload updates path routes, and a trusted proxy's X-Forwarded-Prefix is prepended to Piko's", async () => {
   const node = await startServer([], YAML)

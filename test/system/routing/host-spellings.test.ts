@@ -81,10 +81,13 @@ test('the config file rejects malformed tenant domains, and the same domain spel
   expect(withTenants(['acme.example.com', 'acme.example.com'])).not.toThrow()
 })
 
-test.each(SPELLINGS)('a host allowlist for subdomains of %s accepts the host %s', (domain, host) => {
-  const names = new HostNames([`.${domain.replace(/^\*?\./, '')}`])
-  expect([names.includes(host), names.includes('shop.other.example')]).toEqual([true, false])
-})
+test.each(SPELLINGS)(
+  'a host allowlist for subdomains of %s accepts the host %s',
+  (domain, host) => {
+    const names = new HostNames([`.${domain.replace(/^\*?\./, '')}`])
+    expect([names.includes(host), names.includes('shop.other.example')]).toEqual([true, false])
+  },
+)
 
 test('an allowed origin written in Unicode matches its Punycode form', async () => {
   const flags = ['--upstream.allowed-origins=https://Bücher.example']

@@ -112,7 +112,7 @@ function hasten() {
     const busy = [...new Set(receive.mock.contexts)].filter(({ streamCount }) => streamCount > 0)
     for (const session of busy) {
       if (!ends.some((end) => fits[end](session.streams.config))) continue
-      session.fallSilent(new YamuxError('keep-alive-timeout'), performance.now())
+      session.markSilent(new YamuxError('keep-alive-timeout'), performance.now())
     }
   }
 }
@@ -169,7 +169,7 @@ describe('an unresponsive (silent) tunnel', () => {
     })
     notice('node', 'listener')
     await Promise.all([download.client.ending(), download.source.ending()])
-    expect(node.log.fieldsOf('upstream disconnected')).toMatchObject([
+    expect(node.log.injectHeaders('upstream disconnected')).toMatchObject([
       { reason: 'keep-alive-timeout' },
     ])
     expect(await log.entry('silent tunnel ended')).toMatchObject({
@@ -182,13 +182,16 @@ describe('an unresponsive (silent) tunnel', () => {
   test.each([
     ['node', { flags: ['--stream.outage-timeout', '0'] }],
     ['listener', { options: { outageTimeoutMs: 0 } }],
-  ])('the node closes a silent tunnel immediately if the outage timeout of the %s is 0', async (_, scene) => {
-    const { notice, node } = await stalled(scene)
-    notice('node')
-    expect([node.log.count('upstream silent'), node.log.count('upstream disconnected')]).toEqual([
-      0, 1,
-    ])
-  })
+  ])(
+    'the node closes a silent tunnel immediately if the outage timeout of the %s is 0',
+    async (_, scene) => {
+      const { notice, node } = await stalled(scene)
+      notice('node')
+      expect([node.log.count('upstream silent'), node.log.count('upstream disconnected')]).toEqual([
+        0, 1,
+      ])
+    },
+  )
 
   const acme = { id: 'acme', auth: { hmac_secret_key: key.verifier }, limits: { connections: 1 } }
   const ofTenant = async () => ({
@@ -201,37 +204,46 @@ describe('an unresponsive (silent) tunnel', () => {
     ['tenant', ofTenant],
   ] as const
 
-  test.each(ONE_PLACE)('a silent tunnel does not count against the tunnel limit of its %s, so its replacement ' +
-    'can connect', async (_, scene) => {
-    const { notice, node, link, download } = await stalled(await scene())
-    notice('node', 'listener')
-    await node.log.logged('upstream connected', 2)
-    link.resume()
-    await download.finish()
-    expect(node.log.count('listener refused')).toBe(0)
-  })
+  test.each(ONE_PLACE)(
+    'a silent tunnel does not count against the tunnel limit of its %s, so its replacement ' +
+      'can connect',
+    async (_, scene) => {
+      const { notice, node, link, download } = await stalled(await scene())
+      notice('node', 'listener')
+      await node.log.logged('upstream connected', 2)
+      link.resume()
+      await download.finish()
+      expect(node.log.count('listener refused')).toBe(0)
+    },
+  )
 
-  test.each(ONE_PLACE)('a replacement can connect at the tunnel limit even if only the listener noticed the ' +
-    'outage (%s limit)', async (_, scene) => {
-    const { notice, node, link, download } = await stalled(await scene())
-    notice('listener')
-    link.resume()
-    await node.log.logged('upstream connected', 2)
-    expect(await tunnelsOf(node)).toContainEqual(expect.objectContaining({ moving: true }))
-    await download.finish()
-  })
+  test.each(ONE_PLACE)(
+    'a replacement can connect at the tunnel limit even if only the listener noticed the ' +
+      'outage (%s limit)',
+    async (_, scene) => {
+      const { notice, node, link, download } = await stalled(await scene())
+      notice('listener')
+      link.resume()
+      await node.log.logged('upstream connected', 2)
+      expect(await tunnelsOf(node)).toContainEqual(expect.objectContaining({ moving: true }))
+      await download.finish()
+    },
+  )
 
-  test.each(ONE_PLACE)('a recovered tunnel stays out of rotation if the tunnel limit of its %s was reached meanwhile', async (_, make) => {
-    const scene = await make()
-    const { notice, node, link, url, download } = await stalled(scene)
-    notice('node')
-    await startListener(url, scene.options)
-    link.resume()
-    await node.log.logged('upstream responds again')
-    expect(await metricOf(node, 'piko_upstreams_connected_upstreams')).toBe(1)
-    expect(await tunnelsOf(node)).toContainEqual(expect.objectContaining({ moving: true }))
-    await download.finish()
-  })
+  test.each(ONE_PLACE)(
+    'a recovered tunnel stays out of rotation if the tunnel limit of its %s was reached meanwhile',
+    async (_, make) => {
+      const scene = await make()
+      const { notice, node, link, url, download } = await stalled(scene)
+      notice('node')
+      await startListener(url, scene.options)
+      link.resume()
+      await node.log.logged('upstream responds again')
+      expect(await metricOf(node, 'piko_upstreams_connected_upstreams')).toBe(1)
+      expect(await tunnelsOf(node)).toContainEqual(expect.objectContaining({ moving: true }))
+      await download.finish()
+    },
+  )
 
   test('a node keeps at most max_tunnels silent tunnels', async () => {
     const { notice, node, service, link } = await stalled(await ONE_PLACE[0][1]())
@@ -326,36 +338,42 @@ describe('an unresponsive (silent) tunnel', () => {
   test.each([
     ['the same node', 0],
     ['another node', 1],
-  ])('a silent tunnel keeps only non-retryable requests, and the rest are retried (entry: %s)', async (_, entry) => {
-    const notice = hasten()
-    const [nodes, service] = [await startCluster(2), await startService()]
-    const [owner, edge] = [nodes[0], nodes[entry]]
-    const link = await StallingLink.to(owner.addresses.upstream)
-    await startAgent(link.address, service)
-    await knowsEndpoint(nodes[1], 'n1')
-    // A session that has never heard its peer keeps nothing.
-    await expect.poll(async () => (await tunnelsOf(owner))[0]?.rtt_ms).toBeDefined()
-    link.stall()
-    const get = await send(edge, 'GET')
-    const post = await send(edge, 'POST', { body: 'once' })
-    const kept = [post]
-    if (edge !== owner) {
-      kept.push(await send(edge, 'PUT', { body: 'x'.repeat(100_000) }))
-      const relayed = () => [...owner.server.parts.relays.incoming].map(({ conn }) => conn)
-      await expect.poll(() => relayed().some((conn) => conn.receivedBytes > 100_000)).toBe(true)
-    }
-    await untilInFlight(owner, kept.length + 1)
-    await startAgent(owner.addresses.upstream, service)
-    notice('node')
-    expect(await serveNext(service)).toBe('GET')
-    expect((await get.message()).status).toBe(200)
-    expect(owner.log.fieldsOf('upstream silent')).toMatchObject([{ streams: kept.length }])
-    expect([kept.map(({ pending }) => pending).join(''), service.accepted]).toEqual(['', 1])
-  })
+  ])(
+    'a silent tunnel keeps only non-retryable requests, and the rest are retried (entry: %s)',
+    async (_, entry) => {
+      const notice = hasten()
+      const [nodes, service] = [await startCluster(2), await startService()]
+      const [owner, edge] = [nodes[0], nodes[entry]]
+      const link = await StallingLink.to(owner.addresses.upstream)
+      await startAgent(link.address, service)
+      await knowsEndpoint(nodes[1], 'n1')
+      // A session that has never heard its peer keeps nothing.
+      await expect.poll(async () => (await tunnelsOf(owner))[0]?.rtt_ms).toBeDefined()
+      link.stall()
+      const get = await send(edge, 'GET')
+      const post = await send(edge, 'POST', { body: 'once' })
+      const kept = [post]
+      if (edge !== owner) {
+        kept.push(await send(edge, 'PUT', { body: 'x'.repeat(100_000) }))
+        const relayed = () => [...owner.server.parts.relays.incoming].map(({ conn }) => conn)
+        await expect.poll(() => relayed().some((conn) => conn.receivedBytes > 100_000)).toBe(true)
+      }
+      await untilInFlight(owner, kept.length + 1)
+      await startAgent(owner.addresses.upstream, service)
+      notice('node')
+      expect(await serveNext(service)).toBe('GET')
+      expect((await get.message()).status).toBe(200)
+      expect(owner.log.injectHeaders('upstream silent')).toMatchObject([{ streams: kept.length }])
+      expect([kept.map(({ pending }) => pending).join(''), service.accepted]).toEqual(['', 1])
+    },
+  )
 })
 
-test.each([-1, Number.NaN, 900_001, '1s'])('listen rejects an outageTimeoutMs of %s', async (value) => {
-  await expect(listen(ENDPOINT, { outageTimeoutMs: value })).rejects.toMatchObject({
-    code: 'invalid-option',
-  })
-})
+test.each([-1, Number.NaN, 900_001, '1s'])(
+  'listen rejects an outageTimeoutMs of %s',
+  async (value) => {
+    await expect(listen(ENDPOINT, { outageTimeoutMs: value })).rejects.toMatchObject({
+      code: 'invalid-option',
+    })
+  },
+)

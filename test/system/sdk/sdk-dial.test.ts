@@ -96,8 +96,8 @@ test('every dial is logged, without the token', async () => {
   const socket = await dial(ENDPOINT, options)
   await expect(dial('unserved', options)).rejects.toMatchObject({ code: 'no-upstream' })
   socket.destroy()
-  expect(logger.fieldsOf('dialled')).toEqual([{ 'endpoint-id': ENDPOINT, url: dialUrl }])
-  expect(logger.fieldsOf('failed to dial')).toEqual([
+  expect(logger.injectHeaders('dialled')).toEqual([{ 'endpoint-id': ENDPOINT, url: dialUrl }])
+  expect(logger.injectHeaders('failed to dial')).toEqual([
     {
       'endpoint-id': 'unserved',
       url: dialUrl,
@@ -179,7 +179,7 @@ test('a queued connection is reset and logged when forwardTo points at an unreac
   const failed = once(socket, 'error')
   listener.forwardTo(1)
   expect((await failed)[0]).toMatchObject({ code: 'reset' })
-  expect(logger.fieldsOf('service unreachable')).toHaveLength(1)
+  expect(logger.injectHeaders('service unreachable')).toHaveLength(1)
 })
 
 test('a connection whose service is unreachable is retried on another listener', async () => {
@@ -195,7 +195,7 @@ test('a connection whose service is unreachable is retried on another listener',
     expect(String((await once(socket, 'data'))[0])).toBe('hello')
     onTestFinished(() => void socket.destroy())
   }
-  expect(logger.fieldsOf('service unreachable')).not.toEqual([])
+  expect(logger.injectHeaders('service unreachable')).not.toEqual([])
   expect([live.connectionCount, dead.connectionCount]).toEqual([2, 0])
 })
 
@@ -219,26 +219,32 @@ async function startUpstream(kind: (typeof UPSTREAMS)[number]): Promise<string> 
   return dialUrl
 }
 
-test.each(UPSTREAMS)('node:http reaches an endpoint through EndpointAgent (upstream: %s)', async (kind) => {
-  const agent = new EndpointAgent({ url: await startUpstream(kind) })
-  for (const path of ['/one', '/two']) {
-    const [response] = (await once(get(`http://${ENDPOINT}${path}`, { agent }), 'response')) as [
-      IncomingMessage,
-    ]
-    expect(await text(response)).toBe(`${path} `)
-  }
-})
+test.each(UPSTREAMS)(
+  'node:http reaches an endpoint through EndpointAgent (upstream: %s)',
+  async (kind) => {
+    const agent = new EndpointAgent({ url: await startUpstream(kind) })
+    for (const path of ['/one', '/two']) {
+      const [response] = (await once(get(`http://${ENDPOINT}${path}`, { agent }), 'response')) as [
+        IncomingMessage,
+      ]
+      expect(await text(response)).toBe(`${path} `)
+    }
+  },
+)
 
-test.each(UPSTREAMS)('fetch reaches an endpoint through endpointConnector (upstream: %s)', async (kind) => {
-  const url = await startUpstream(kind)
-  const dispatcher = new Agent({ connect: endpointConnector({ url }), pipelining: 0 })
-  onTestFinished(async () => dispatcher.close())
-  const bodies = Array.from({ length: 20 }, async (_, i) => {
-    const init = { method: 'POST', body: `body ${i}`, dispatcher }
-    return (await fetch(`http://${ENDPOINT}.example/${i}`, init)).text()
-  })
-  expect(await Promise.all(bodies)).toEqual(bodies.map((_, i) => `/${i} body ${i}`))
-})
+test.each(UPSTREAMS)(
+  'fetch reaches an endpoint through endpointConnector (upstream: %s)',
+  async (kind) => {
+    const url = await startUpstream(kind)
+    const dispatcher = new Agent({ connect: endpointConnector({ url }), pipelining: 0 })
+    onTestFinished(async () => dispatcher.close())
+    const bodies = Array.from({ length: 20 }, async (_, i) => {
+      const init = { method: 'POST', body: `body ${i}`, dispatcher }
+      return (await fetch(`http://${ENDPOINT}.example/${i}`, init)).text()
+    })
+    expect(await Promise.all(bodies)).toEqual(bodies.map((_, i) => `/${i} body ${i}`))
+  },
+)
 
 test('HTTP clients get the Piko error code when an endpoint is unreachable', async () => {
   const { dialUrl: url } = await startNode()

@@ -53,8 +53,13 @@ test('if the token is rejected while a for-await body is running, the next itera
 })
 
 test.each<[string, unknown, ListenOptions, string]>([
-  ['an undefined endpoint', undefined, {}, 'endpoint: must be a string, and is undefined'],
-  ['a token function that returns nothing', ENDPOINT, { token: noToken }, 'token: must be a string'],
+  ['an undefined endpoint', undefined, {}, 'endpoint: must be a string, got undefined'],
+  [
+    'a token function that returns nothing',
+    ENDPOINT,
+    { token: noToken },
+    'token: must be a string',
+  ],
   [
     'a duration that is not a number',
     ENDPOINT,
@@ -151,7 +156,7 @@ test('a listener warns after 5 s if nothing accepts its connections', async () =
   const client = await dial(ENDPOINT, { url: dialUrl })
   client.on('error', () => {})
   vi.advanceTimersByTime(5_000)
-  const text = "connections wait: handle 'connection', iterate, or call serve or forwardTo"
+  const text = "connections are waiting: handle 'connection', iterate, or call serve or forwardTo"
   const { waiting } = await logger.entry(text, () => true)
   expect(waiting).toBe(1)
 })

@@ -103,7 +103,7 @@ test('a handler that throws results in a 500, and the error is logged', async ()
   const response = await ask(node)
   expect(response.status).toBe(500)
   expect(await response.text()).toBe('Internal Server Error\n')
-  expect(logger.fieldsOf('the handler failed')).toMatchObject([
+  expect(logger.injectHeaders('the handler failed')).toMatchObject([
     { request: 'GET /', reason: 'no database', stack: expect.stringContaining('at ') as string },
   ])
 })
@@ -111,15 +111,18 @@ test('a handler that throws results in a 500, and the error is logged', async ()
 test.each([
   ['TRACE', ENDPOINT],
   ['GET', 'a_b%'],
-])('a request that the Fetch API cannot represent gets 400: %s with Host %s', async (method, host) => {
-  const { node, url } = await startNode()
-  const logger = new LogWatch()
-  await startServing(url, () => new Response('handled'), { logger })
-  const client = await dialPort(node.addresses.proxy)
-  client.send(`${method} / HTTP/1.1\r\nHost: ${host}\r\nx-piko-endpoint: ${ENDPOINT}\r\n\r\n`)
-  expect((await client.message()).start).toBe('HTTP/1.1 400 Bad Request')
-  expect(logger.count('the handler failed')).toBe(0)
-})
+])(
+  'a request that the Fetch API cannot represent gets 400: %s with Host %s',
+  async (method, host) => {
+    const { node, url } = await startNode()
+    const logger = new LogWatch()
+    await startServing(url, () => new Response('handled'), { logger })
+    const client = await dialPort(node.addresses.proxy)
+    client.send(`${method} / HTTP/1.1\r\nHost: ${host}\r\nx-piko-endpoint: ${ENDPOINT}\r\n\r\n`)
+    expect((await client.message()).start).toBe('HTTP/1.1 400 Bad Request')
+    expect(logger.count('the handler failed')).toBe(0)
+  },
+)
 
 test('a response body that fails midway reaches the client as an error, not as a complete response', async () => {
   const { node, url } = await startNode()
@@ -141,7 +144,7 @@ test('a response body that fails midway reaches the client as an error, not as a
   const response = await ask(node)
   fail()
   await expect(response.text()).rejects.toThrow('terminated')
-  expect(logger.fieldsOf('the handler failed')).toMatchObject([{ reason: 'disk is gone' }])
+  expect(logger.injectHeaders('the handler failed')).toMatchObject([{ reason: 'disk is gone' }])
 })
 
 const TEXT = 'text that gets shorter, shorter and shorter when it is compressed '.repeat(20)
@@ -161,15 +164,18 @@ test.each([
   ['deflate', deflateSync(TEXT)],
   ['br', brotliCompressSync(TEXT)],
   ['gzip, br', brotliCompressSync(gzipSync(TEXT))],
-])('a proxied response that fetch has decompressed reaches the client intact, without ' +
-  'Content-Encoding: %s', async (encoding, body) => {
-  const { node, url } = await startNode()
-  const service = await encodingService(encoding, body)
-  await startServing(url, async (request) => fetch(service, { headers: request.headers }))
-  const response = await ask(node, '/', { headers: { 'accept-encoding': encoding } })
-  expect(response.headers.get('content-encoding')).toBe(null)
-  expect(await response.text()).toBe(TEXT)
-})
+])(
+  'a proxied response that fetch has decompressed reaches the client intact, without ' +
+    'Content-Encoding: %s',
+  async (encoding, body) => {
+    const { node, url } = await startNode()
+    const service = await encodingService(encoding, body)
+    await startServing(url, async (request) => fetch(service, { headers: request.headers }))
+    const response = await ask(node, '/', { headers: { 'accept-encoding': encoding } })
+    expect(response.headers.get('content-encoding')).toBe(null)
+    expect(await response.text()).toBe(TEXT)
+  },
+)
 
 test('a proxied response that fetch cannot decode keeps its Content-Encoding', async () => {
   const { node, url } = await startNode()
@@ -211,6 +217,6 @@ test.each([
   await expect(ask(node).then(async (response) => response.text())).rejects.toThrow(
     /fetch failed|terminated/,
   )
-  const [{ reason } = { reason: undefined }] = logger.fieldsOf('the handler failed')
+  const [{ reason } = { reason: undefined }] = logger.injectHeaders('the handler failed')
   expect(reason).toContain(what === 'longer' ? 'longer than' : 'ends at 4 bytes')
 })

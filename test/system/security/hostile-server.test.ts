@@ -52,15 +52,21 @@ test.each(FLOODS)('an agent disconnects from a server that floods it with $name'
   expect(reason).toContain('too many frames without content')
 })
 
-test.each(FLOODS)('an SDK connection is reset when the server floods it with $name', async (flood) => {
-  const { url } = await floodingServer(flood)
-  const socket = await dial(ENDPOINT, { url })
-  const [error] = await once(socket, 'error')
-  expect(error).toMatchObject({ name: 'PikoError', code: 'reset' })
-})
+test.each(FLOODS)(
+  'an SDK connection is reset when the server floods it with $name',
+  async (flood) => {
+    const { url } = await floodingServer(flood)
+    const socket = await dial(ENDPOINT, { url })
+    const [error] = await once(socket, 'error')
+    expect(error).toMatchObject({ name: 'PikoError', code: 'reset' })
+  },
+)
 
-test.each(FLOODS)('piko forward resets its client when the server floods it with $name', async (flood) => {
-  const { address } = await floodingServer(flood)
-  const forward = await startForward(address)
-  expect(await endAt(forward.address)).toBe('reset')
-})
+test.each(FLOODS)(
+  'piko forward resets its client when the server floods it with $name',
+  async (flood) => {
+    const { address } = await floodingServer(flood)
+    const forward = await startForward(address)
+    expect(await endAt(forward.address)).toBe('reset')
+  },
+)

@@ -1,5 +1,5 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { leavesOf } from '../../../src/config/schema/section.ts'
+import { walkLeaves } from '../../../src/config/schema/section.ts'
 import { LIMITS } from '../../../src/server/limits/exceeded-limits.ts'
 import { serverConfig } from '../../../src/server/settings.ts'
 import { encodeRaw, OP } from '../../conformance/raw-frame.ts'
@@ -23,7 +23,7 @@ const TUNNEL = `GET /piko/v1/upstream/${ENDPOINT} HTTP/1.1\r\n${UPGRADE}`
 const NOBODY_EXEMPT = (port: string) => [`--${port}.limits.exempt`, '192.0.2.1']
 
 test('every limit in the metrics is either a setting or a known fixed limit', () => {
-  const leaves = [...leavesOf(serverConfig)]
+  const leaves = [...walkLeaves(serverConfig)]
   const settings = new Set(leaves.map(({ path }) => path.join('.')))
   const fixed = LIMITS.filter((limit) => !settings.has(limit))
   expect(fixed).toEqual([
@@ -285,29 +285,35 @@ function floodOf({ frame, ...more }: (typeof CHEAP_FRAMES)[number]): Uint8Array 
   return Buffer.concat([first, ...Array.from({ length: 30_000 }, () => one)])
 }
 
-test.each(CHEAP_FRAMES)('a flood of WebSocket $name closes the tunnel and bans the client', async (cheap) => {
-  const { node, wire } = await listener(NOBODY_EXEMPT('upstream'))
-  wire.send(floodOf(cheap))
-  const { reason } = await node.log.entry('upstream disconnected', () => true)
-  expect(reason).toBe('flood')
-  expect(await exceeded(node, 'flood')).toBe(1)
-  await dialPort(node.addresses.upstream)
-  await expect.poll(async () => exceeded(node, 'upstream.limits.flood_ban')).toBe(1)
-})
+test.each(CHEAP_FRAMES)(
+  'a flood of WebSocket $name closes the tunnel and bans the client',
+  async (cheap) => {
+    const { node, wire } = await listener(NOBODY_EXEMPT('upstream'))
+    wire.send(floodOf(cheap))
+    const { reason } = await node.log.entry('upstream disconnected', () => true)
+    expect(reason).toBe('flood')
+    expect(await exceeded(node, 'flood')).toBe(1)
+    await dialPort(node.addresses.upstream)
+    await expect.poll(async () => exceeded(node, 'upstream.limits.flood_ban')).toBe(1)
+  },
+)
 
 describe.each(PLACEMENTS)('TCP route with client and upstream on %s', (placement) => {
-  test.each(CHEAP_FRAMES)('a flood of WebSocket $name closes the TCP connection and bans the client', async (cheap) => {
-    const { edge, service } = await tcpPiko(placement, [], NOBODY_EXEMPT('proxy'))
-    const client = await dialPort(edge.addresses.proxy)
-    client.send(`GET /_piko/v1/tcp/${ENDPOINT} HTTP/1.1\r\n${UPGRADE}`)
-    expect((await client.head()).start).toContain(' 101 ')
-    const connection = await service.connection()
-    client.send(floodOf(cheap))
-    await Promise.all([client.ending(), connection.ending()])
-    expect(await exceeded(edge, 'flood')).toBe(1)
-    await dialPort(edge.addresses.proxy)
-    await expect.poll(async () => exceeded(edge, 'proxy.limits.flood_ban')).toBe(1)
-  })
+  test.each(CHEAP_FRAMES)(
+    'a flood of WebSocket $name closes the TCP connection and bans the client',
+    async (cheap) => {
+      const { edge, service } = await tcpPiko(placement, [], NOBODY_EXEMPT('proxy'))
+      const client = await dialPort(edge.addresses.proxy)
+      client.send(`GET /_piko/v1/tcp/${ENDPOINT} HTTP/1.1\r\n${UPGRADE}`)
+      expect((await client.head()).start).toContain(' 101 ')
+      const connection = await service.connection()
+      client.send(floodOf(cheap))
+      await Promise.all([client.ending(), connection.ending()])
+      expect(await exceeded(edge, 'flood')).toBe(1)
+      await dialPort(edge.addresses.proxy)
+      await expect.poll(async () => exceeded(edge, 'proxy.limits.flood_ban')).toBe(1)
+    },
+  )
 })
 
 test('a request gets 502 when the only tunnel is at max_streams_per_tunnel', async () => {

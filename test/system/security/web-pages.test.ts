@@ -71,32 +71,38 @@ async function statusFor(
   return Number.parseInt(await handshake(node, route, fields), 10)
 }
 
-test.each(PLACEMENTS)('every WebSocket route rejects a foreign Origin with 403 (%s)', async (placement) => {
-  const { edge } = await startTcpEdge(placement, await RawService.start())
-  for (const route of EVERY_ROUTE) {
-    const answers = await Promise.all(
-      FOREIGN.map(async (origin) => statusFor(edge, route, { host: 'localhost:8000', origin })),
-    )
-    expect([route, answers]).toEqual([route, FOREIGN.map(() => 403)])
-  }
-})
+test.each(PLACEMENTS)(
+  'every WebSocket route rejects a foreign Origin with 403 (%s)',
+  async (placement) => {
+    const { edge } = await startTcpEdge(placement, await RawService.start())
+    for (const route of EVERY_ROUTE) {
+      const answers = await Promise.all(
+        FOREIGN.map(async (origin) => statusFor(edge, route, { host: 'localhost:8000', origin })),
+      )
+      expect([route, answers]).toEqual([route, FOREIGN.map(() => 403)])
+    }
+  },
+)
 
-test.each(EVERY_ROUTE)('the %s route accepts non-browser clients and same-origin pages', async (route) => {
-  const { edge } = await startTcpEdge('one node', await RawService.start())
-  for (const page of [
-    { host: 'localhost:8000' },
-    { host: 'any.example' },
-    { host: 'localhost:8000', origin: 'http://localhost:8000' },
-    { host: 'LOCALHOST:8000', origin: 'https://LocalHost:8000' },
-    { host: '127.0.0.1:8000', origin: 'http://127.0.0.1:8000' },
-    { host: '[::1]:8000', origin: 'http://[::1]:8000' },
-    { host: 'node-1:80', origin: 'http://node-1' },
-    { host: 'node-1:443', origin: 'https://node-1' },
-    { host: 'piko.internal', origin: 'https://piko.internal' },
-  ]) {
-    expect([page, await statusFor(edge, route, page)]).toEqual([page, 101])
-  }
-})
+test.each(EVERY_ROUTE)(
+  'the %s route accepts non-browser clients and same-origin pages',
+  async (route) => {
+    const { edge } = await startTcpEdge('one node', await RawService.start())
+    for (const page of [
+      { host: 'localhost:8000' },
+      { host: 'any.example' },
+      { host: 'localhost:8000', origin: 'http://localhost:8000' },
+      { host: 'LOCALHOST:8000', origin: 'https://LocalHost:8000' },
+      { host: '127.0.0.1:8000', origin: 'http://127.0.0.1:8000' },
+      { host: '[::1]:8000', origin: 'http://[::1]:8000' },
+      { host: 'node-1:80', origin: 'http://node-1' },
+      { host: 'node-1:443', origin: 'https://node-1' },
+      { host: 'piko.internal', origin: 'https://piko.internal' },
+    ]) {
+      expect([page, await statusFor(edge, route, page)]).toEqual([page, 101])
+    }
+  },
+)
 
 test.each(EVERY_ROUTE)('the %s route rejects more than one Origin header', async (route) => {
   const node = await startServer()
@@ -105,43 +111,52 @@ test.each(EVERY_ROUTE)('the %s route rejects more than one Origin header', async
   expect(await handshake(node, route, [host, own, own])).toBe('403 more than one origin')
 })
 
-test.each(EVERY_ROUTE)('the %s route accepts origins in allowed_origins, and its 403 names that setting', async (route) => {
-  const { port } = ROUTES[route]
-  const flag = `--${port}.allowed-origins`
-  const node = await startServer([flag, 'https://App.example.com:443,chrome-extension://abcd'])
-  await register(node)
-  const host = 'localhost:8000'
-  for (const origin of ['https://app.example.com', 'chrome-extension://abcd']) {
-    expect(await statusFor(node, route, { host, origin })).toBe(101)
-  }
-  for (const origin of ['http://app.example.com', 'https://app.example.com:444']) {
-    expect(await statusFor(node, route, { host, origin })).toBe(403)
-  }
-  const answer = await handshake(node, route, [`Host: ${host}`, 'Origin: https://evil.example'])
-  expect(answer).toBe(
-    '403 origin "https://evil.example" is not allowed: ' +
-      `list it in ${port}.allowed_origins to let its pages in`,
-  )
-  const refused = `piko_auth_refusals_total{port="${port}",reason="foreign-origin"}`
-  expect(await metricOf(node, refused)).toBe(3)
-})
+test.each(EVERY_ROUTE)(
+  'the %s route accepts origins in allowed_origins, and its 403 names that setting',
+  async (route) => {
+    const { port } = ROUTES[route]
+    const flag = `--${port}.allowed-origins`
+    const node = await startServer([flag, 'https://App.example.com:443,chrome-extension://abcd'])
+    await register(node)
+    const host = 'localhost:8000'
+    for (const origin of ['https://app.example.com', 'chrome-extension://abcd']) {
+      expect(await statusFor(node, route, { host, origin })).toBe(101)
+    }
+    for (const origin of ['http://app.example.com', 'https://app.example.com:444']) {
+      expect(await statusFor(node, route, { host, origin })).toBe(403)
+    }
+    const answer = await handshake(node, route, [`Host: ${host}`, 'Origin: https://evil.example'])
+    expect(answer).toBe(
+      '403 origin "https://evil.example" is not allowed: ' +
+        `list it in ${port}.allowed_origins to let its pages in`,
+    )
+    const refused = `piko_auth_refusals_total{port="${port}",reason="foreign-origin"}`
+    expect(await metricOf(node, refused)).toBe(3)
+  },
+)
 
-test.each(EVERY_ROUTE)('the %s route accepts any origin when allowed_origins is *', async (route) => {
-  const node = await startServer([`--${ROUTES[route].port}.allowed-origins`, '*'])
-  await register(node)
-  for (const origin of FOREIGN) {
-    expect(await statusFor(node, route, { host: 'localhost:8000', origin })).toBe(101)
-  }
-})
+test.each(EVERY_ROUTE)(
+  'the %s route accepts any origin when allowed_origins is *',
+  async (route) => {
+    const node = await startServer([`--${ROUTES[route].port}.allowed-origins`, '*'])
+    await register(node)
+    for (const origin of FOREIGN) {
+      expect(await statusFor(node, route, { host: 'localhost:8000', origin })).toBe(101)
+    }
+  },
+)
 
-test.each(EVERY_ROUTE)('the %s route rejects a DNS rebinding page on a loopback port', async (route) => {
-  const { edge } = await startTcpEdge('one node', await RawService.start())
-  const page = { host: 'evil.example:8000', origin: 'http://evil.example:8000' }
-  expect(await statusFor(edge, route, page)).toBe(403)
-  // A balancer on this machine says whom it forwards for, and no page can.
-  const more = ['X-Forwarded-For: 192.0.2.1']
-  expect(await statusFor(edge, route, { ...page, more })).toBe(101)
-})
+test.each(EVERY_ROUTE)(
+  'the %s route rejects a DNS rebinding page on a loopback port',
+  async (route) => {
+    const { edge } = await startTcpEdge('one node', await RawService.start())
+    const page = { host: 'evil.example:8000', origin: 'http://evil.example:8000' }
+    expect(await statusFor(edge, route, page)).toBe(403)
+    // A balancer on this machine says whom it forwards for, and no page can.
+    const more = ['X-Forwarded-For: 192.0.2.1']
+    expect(await statusFor(edge, route, { ...page, more })).toBe(101)
+  },
+)
 
 test('a WebSocket upgrade to a service is forwarded regardless of its Origin', async () => {
   const service = await RawService.start()

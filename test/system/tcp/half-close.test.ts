@@ -7,7 +7,7 @@ import { pipeline } from 'node:stream/promises'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { dial } from '../../../src/sdk/index.ts'
 import { WebSocketStream } from '../../../src/websocket/tcp-stream.ts'
-import { DELIVERY_MS, WebSocketTransport } from '../../../src/websocket/transport.ts'
+import { DELIVERY_TIMEOUT_MS, WebSocketTransport } from '../../../src/websocket/transport.ts'
 import { ENDPOINT } from '../../support/piko.ts'
 import { BUNDLE } from '../../support/running-program.ts'
 import { startForward, startTcpEdge } from '../../support/tcp.ts'
@@ -65,12 +65,15 @@ const CLIENTS = {
   },
 }
 
-test.each(Object.keys(CLIENTS))('%s delivers the whole upload to a service that half-closed first', async (name) => {
-  const scene = await start()
-  const received = scene.accepted.then(async (socket) => (await buffer(socket)).length)
-  const [count] = await Promise.all([received, CLIENTS[name](scene)])
-  expect(count).toBe(PIECES * PIECE.length)
-})
+test.each(Object.keys(CLIENTS))(
+  '%s delivers the whole upload to a service that half-closed first',
+  async (name) => {
+    const scene = await start()
+    const received = scene.accepted.then(async (socket) => (await buffer(socket)).length)
+    const [count] = await Promise.all([received, CLIENTS[name](scene)])
+    expect(count).toBe(PIECES * PIECE.length)
+  },
+)
 
 test('forward stdio closes its stdout pipe when the service half-closes, and keeps forwarding stdin', async () => {
   const { url, accepted } = await start()
@@ -111,12 +114,12 @@ test('an ended WebSocket stream waits for the delivery timeout before dropping a
   })
   const transport = new WebSocketTransport(socket, new Uint8Array(0), 'client')
   const stream = new WebSocketStream(transport, { halfCloses: true })
-  const closed = new Promise((resolve) => (stream.whenClosed = resolve))
+  const closed = new Promise((resolve) => (stream.onClosed = resolve))
   stream.attach({ data() {}, end() {}, drain() {}, reset() {} })
   stream.emptyMessage()
   stream.write(Buffer.from('last bytes'))
   stream.end()
-  await vi.advanceTimersByTimeAsync(DELIVERY_MS - 1)
+  await vi.advanceTimersByTimeAsync(DELIVERY_TIMEOUT_MS - 1)
   expect(socket.destroyed).toBe(false)
   await vi.advanceTimersByTimeAsync(1)
   expect(String(await closed)).toContain('did not take the last bytes')

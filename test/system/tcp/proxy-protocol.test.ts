@@ -3,9 +3,9 @@ import { connect } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import {
-  proxyHeaderOf,
+  encodeProxyHeader,
   readProxyHeader,
-  UNKNOWN_CLIENT,
+  UNKNOWN_CLIENT_HEADER,
 } from '../../../src/first-bytes/proxy-header.ts'
 import { readCertificate, TestAuthority } from '../../support/certificates.ts'
 import { knowsEndpoint, metricOf, startCluster } from '../../support/cluster.ts'
@@ -36,7 +36,7 @@ async function startNode(flags: readonly string[] = ON): Promise<RunningServer> 
 
 function headerOf(host: string): Uint8Array {
   const destination = { host: '198.51.100.1', port: 443 }
-  return proxyHeaderOf({ client: { host, port: 50_000 }, destination })
+  return encodeProxyHeader({ client: { host, port: 50_000 }, destination })
 }
 
 /** Sends the bytes and a request; resolves with the body of the response, or its status. */
@@ -103,7 +103,7 @@ const UNTRUSTED = ['--proxy.proxy-protocol=true', '--proxy.trusted-proxies', '12
 
 test.each([
   ['a v2 PROXY header', ON, headerOf('192.0.2.1'), 200],
-  ['a PROXY header without a client', ON, UNKNOWN_CLIENT, 200],
+  ['a PROXY header without a client', ON, UNKNOWN_CLIENT_HEADER, 200],
   ['a v1 PROXY header', ON, Buffer.from('PROXY TCP4 192.0.2.1 192.0.2.2 1 2\r\n'), 200],
   ['no PROXY header', ON, Buffer.alloc(0), 200],
   ['a malformed PROXY header', ON, Buffer.from('PROXY TCP4 a b c d\r\n'), 400],
@@ -196,7 +196,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     expect(header).toMatchObject({ kind: 'header', client: { host: '127.0.0.1' } })
     const response = send(edge.addresses.proxy)
     const other = await service.connection()
-    expect(await other.bytes(16)).toEqual(Buffer.from(UNKNOWN_CLIENT))
+    expect(await other.bytes(16)).toEqual(Buffer.from(UNKNOWN_CLIENT_HEADER))
     expect((await other.message()).start).toBe('GET / HTTP/1.1')
     other.send('HTTP/1.1 204 No Content\r\n\r\n')
     expect((await response).status).toBe(204)

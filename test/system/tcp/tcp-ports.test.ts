@@ -2,8 +2,8 @@ import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { proxyHeaderOf } from '../../../src/first-bytes/proxy-header.ts'
-import { REST_MS } from '../../../src/server/features/ports/port-operations.ts'
+import { encodeProxyHeader } from '../../../src/first-bytes/proxy-header.ts'
+import { COOLDOWN_MS } from '../../../src/server/features/ports/port-operations.ts'
 import { ApiClient } from '../../support/api-client.ts'
 import { TestAuthority } from '../../support/certificates.ts'
 import { knowsEndpoint, startMember, startNodeProcess } from '../../support/cluster.ts'
@@ -67,7 +67,7 @@ async function startPair(proxy = {}) {
   const first = await startMember('n1', one.flags, yaml)
   const join = ['--cluster.join', `127.0.0.1:${first.addresses.gossip.port}`]
   const second = await startMember('n2', [...other.flags, ...join], yaml)
-  await first.log.logged('node told its address', 2)
+  await first.log.logged('node advertised an address', 2)
   return [clientOf(first, one.host), clientOf(second, other.host)]
 }
 
@@ -162,7 +162,7 @@ describe.each(Object.keys(WAYS))('TCP ports (%s)', (way) => {
     const from = (host) => {
       const client = piko.dial(port, '127.0.0.9')
       const destination = { host: '127.0.0.1', port }
-      client.send(proxyHeaderOf({ client: { host, port: 50_000 }, destination }))
+      client.send(encodeProxyHeader({ client: { host, port: 50_000 }, destination }))
       return client
     }
     const { client, served } = await greeted(service, from('203.0.113.7'))
@@ -194,18 +194,21 @@ test.each([
   ['a rule that allows nobody', rule({ allow: [] }), /admits nobody/],
   ['a rule for a path', rule({ path: '/a', allow: ['public'] }), /HTTP requests only/],
   ['a rule with claims', rule({ allow: ['token'], claims: { groups: ['ops'] } }), /claims/],
-])('%s prevents opening a TCP port, and resets the connections of an existing one', async (_, proxy, cause) => {
-  const piko = await start(CLOSED)
-  const service = await serve(piko)
-  const port = await piko.open()
-  const { client } = await greeted(service, piko.dial(port))
-  await piko.reload(proxy)
-  expect(await client.ending()).toBe('reset')
-  expect(await isRefused(piko.dial(port))).toBe(true)
-  expect(await piko.refusal()).toMatch(cause)
-  expect((await piko.ports())[0].cause).toMatch(cause)
-  expect(service.accepted).toBe(1)
-})
+])(
+  '%s prevents opening a TCP port, and resets the connections of an existing one',
+  async (_, proxy, cause) => {
+    const piko = await start(CLOSED)
+    const service = await serve(piko)
+    const port = await piko.open()
+    const { client } = await greeted(service, piko.dial(port))
+    await piko.reload(proxy)
+    expect(await client.ending()).toBe('reset')
+    expect(await isRefused(piko.dial(port))).toBe(true)
+    expect(await piko.refusal()).toMatch(cause)
+    expect((await piko.ports())[0].cause).toMatch(cause)
+    expect(service.accepted).toBe(1)
+  },
+)
 
 test("a TCP port's allowlist replaces a rule's token requirement, except for an HTTP listener", async () => {
   const [tcp, web] = [await start(rule({ allow: ['token'] })), await start(CLOSED)]
@@ -362,7 +365,7 @@ test('TCP ports and the reuse cooldown of closed ones survive a restart, and bac
   const restored = await start(proxy)
   await restored.api.get('importRecords', { body: { records } })
   await greeted(await serve(restored), restored.dial(port))
-  vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + REST_MS })
+  vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + COOLDOWN_MS })
   onTestFinished(() => void vi.useRealTimers())
   expect(await piko.open()).toBe(closed)
 })

@@ -132,7 +132,7 @@ test('tracing: an agent with its own collector exports its spans directly', asyn
   await piko.node.stop()
   const traceId = ofAgent.named('agent')[0]?.traceId
   for (const { log } of [piko.node, piko.agent]) {
-    expect(log.fieldsOf('request')).toMatchObject([{ request: { trace_id: traceId } }])
+    expect(log.injectHeaders('request')).toMatchObject([{ request: { trace_id: traceId } }])
   }
   expect(pathsOf(ofNode.spans)).toEqual(['GET', 'GET > attempt 1'])
   expect(pathsOf(ofAgent.spans)).toEqual(['agent', 'agent > service'])
@@ -163,20 +163,23 @@ test('tracing: an unreachable collector fails no request, and dropped spans are 
 test.each([
   ['PATCH', 'PATCH', { 'http.request.method': 'PATCH' }],
   ['PURGE', 'HTTP', { 'http.request.method': '_OTHER', 'http.request.method_original': 'PURGE' }],
-])('tracing: a %s request gets the span name %s, and its trace flags reach the service', async (method, name, named) => {
-  const collector = await OtlpCollector.start()
-  const { piko } = await pikoWithHttpService(
-    (request, response) => void response.end(request.headers['traceparent']),
-    { serverFlags: recorded(collector) },
-  )
-  const traceparent = `00-${CLIENT_TRACE}-${CLIENT_SPAN}-02`
-  const headers = { 'x-piko-endpoint': ENDPOINT, traceparent }
-  const response = await fetch(`http://127.0.0.1:${piko.proxy.port}/`, { method, headers })
-  expect(await response.text()).toMatch(/-03$/)
-  await piko.node.stop()
-  expect(collector.named(name)).toHaveLength(1)
-  for (const { attributes } of collector.spans) expect(attributes).toMatchObject(named)
-})
+])(
+  'tracing: a %s request gets the span name %s, and its trace flags reach the service',
+  async (method, name, named) => {
+    const collector = await OtlpCollector.start()
+    const { piko } = await pikoWithHttpService(
+      (request, response) => void response.end(request.headers['traceparent']),
+      { serverFlags: recorded(collector) },
+    )
+    const traceparent = `00-${CLIENT_TRACE}-${CLIENT_SPAN}-02`
+    const headers = { 'x-piko-endpoint': ENDPOINT, traceparent }
+    const response = await fetch(`http://127.0.0.1:${piko.proxy.port}/`, { method, headers })
+    expect(await response.text()).toMatch(/-03$/)
+    await piko.node.stop()
+    expect(collector.named(name)).toHaveLength(1)
+    for (const { attributes } of collector.spans) expect(attributes).toMatchObject(named)
+  },
+)
 
 test('tracing: spans that the collector rejects are counted, and the reason is logged', async () => {
   const partialSuccess = Buffer.from('0a06080112026e6f', 'hex')
@@ -193,7 +196,7 @@ test('tracing: spans that the collector rejects are counted, and the reason is l
   expect(logged).toEqual({ reason: 'no', dropped: 1 })
   expect(await piko.metric('piko_tracing_spans_dropped_total{reason="rejected"}')).toBe(1)
   expect(await piko.metric('piko_tracing_spans_exported_total')).toBe(3)
-  expect(log.fieldsOf('unsupported value is ignored')).toEqual([
+  expect(log.injectHeaders('unsupported value is ignored')).toEqual([
     { variable: 'OTEL_EXPORTER_OTLP_PROTOCOL', supported: 'http/protobuf' },
   ])
 })

@@ -55,17 +55,20 @@ async function shake({ port }, options, header = '') {
 const serialAt = async (address, servername) =>
   (await shake(address, { servername })).getPeerX509Certificate().serialNumber
 
-test.each(['TLSv1.2', 'TLSv1.3'])('%s: the handshake fails with an alert while no certificate has been issued', async (maxVersion) => {
-  const { addresses, log } = await startNode()
-  for (const servername of [NAME, '']) {
-    await expect(shake(addresses.proxy, { servername, maxVersion })).rejects.toThrow(
-      'alert handshake failure',
-    )
-  }
-  await log.logged('tls handshake failed', 2)
-  expect(JSON.stringify(log.everything())).toContain(`no certificate for ${NAME} yet`)
-  expect(JSON.stringify(log.everything())).toContain('the client names no host')
-})
+test.each(['TLSv1.2', 'TLSv1.3'])(
+  '%s: the handshake fails with an alert while no certificate has been issued',
+  async (maxVersion) => {
+    const { addresses, log } = await startNode()
+    for (const servername of [NAME, '']) {
+      await expect(shake(addresses.proxy, { servername, maxVersion })).rejects.toThrow(
+        'alert handshake failure',
+      )
+    }
+    await log.logged('tls handshake failed', 2)
+    expect(JSON.stringify(log.everything())).toContain(`no certificate for ${NAME} yet`)
+    expect(JSON.stringify(log.everything())).toContain('the client names no host')
+  },
+)
 
 test('an exact-name certificate is preferred over the wildcard until it expires, and a renewal is served immediately', async () => {
   const { addresses, store } = await startNode()
@@ -140,29 +143,32 @@ test.each([
   ['passthrough', ['--proxy.tls.passthrough=on'], ''],
   ['the PROXY protocol', BALANCED, PROXY_HEADER],
   ['client certificates', [`--proxy.tls.client-cas=${authority.cert}`], ''],
-])('the TLS-ALPN-01 challenge is answered alongside an existing certificate, and serves no ' +
-  'request (%s)', async (_, flags, header) => {
-  const { addresses, records, store } = await startNode(flags)
-  const serial = await store(NAME)
-  const key = challengeKey('tls-alpn-01', NAME)
-  const asAuthority = { servername: NAME, ALPNProtocols: ['acme-tls/1'] }
-  for (const keyAuthorization of ['first.key', 'second.key']) {
-    await records.put(CHALLENGE, key, { name: NAME, keyAuthorization })
-    const socket = await shake(addresses.proxy, asAuthority, header)
-    expect(socket.alpnProtocol).toBe('acme-tls/1')
-    const digest = createHash('sha256').update(keyAuthorization).digest()
-    expect(socket.getPeerX509Certificate().raw.includes(digest)).toBe(true)
-    const received = []
-    socket.on('data', (bytes) => received.push(bytes)).write('GET / HTTP/1.1\r\nHost: a\r\n\r\n')
-    await new Promise((resolve) => socket.once('close', resolve))
-    expect(received).toEqual([])
-  }
-  const ordinary = { servername: NAME, ALPNProtocols: ['acme-tls/1', 'h2'] }
-  const meanwhile = await shake(addresses.proxy, ordinary, header)
-  expect(meanwhile.getPeerX509Certificate().serialNumber).toBe(serial)
-  await records.delete(CHALLENGE, key)
-  await expect(shake(addresses.proxy, asAuthority, header)).rejects.toThrow('alert')
-})
+])(
+  'the TLS-ALPN-01 challenge is answered alongside an existing certificate, and serves no ' +
+    'request (%s)',
+  async (_, flags, header) => {
+    const { addresses, records, store } = await startNode(flags)
+    const serial = await store(NAME)
+    const key = challengeKey('tls-alpn-01', NAME)
+    const asAuthority = { servername: NAME, ALPNProtocols: ['acme-tls/1'] }
+    for (const keyAuthorization of ['first.key', 'second.key']) {
+      await records.put(CHALLENGE, key, { name: NAME, keyAuthorization })
+      const socket = await shake(addresses.proxy, asAuthority, header)
+      expect(socket.alpnProtocol).toBe('acme-tls/1')
+      const digest = createHash('sha256').update(keyAuthorization).digest()
+      expect(socket.getPeerX509Certificate().raw.includes(digest)).toBe(true)
+      const received = []
+      socket.on('data', (bytes) => received.push(bytes)).write('GET / HTTP/1.1\r\nHost: a\r\n\r\n')
+      await new Promise((resolve) => socket.once('close', resolve))
+      expect(received).toEqual([])
+    }
+    const ordinary = { servername: NAME, ALPNProtocols: ['acme-tls/1', 'h2'] }
+    const meanwhile = await shake(addresses.proxy, ordinary, header)
+    expect(meanwhile.getPeerX509Certificate().serialNumber).toBe(serial)
+    await records.delete(CHALLENGE, key)
+    await expect(shake(addresses.proxy, asAuthority, header)).rejects.toThrow('alert')
+  },
+)
 
 test('client_cas is enforced with ACME certificates', async () => {
   const { addresses, store } = await startNode([`--proxy.tls.client-cas=${authority.cert}`])

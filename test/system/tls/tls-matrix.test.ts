@@ -19,7 +19,7 @@ import { startForward } from '../../support/tcp.ts'
 import { CLUSTER_SECRET_FLAG, TlsSetup } from '../../support/tls-setup.ts'
 import { runPiko } from '../../support/run-piko.ts'
 import { cleanUp, startShared } from '../../support/clean-up.ts'
-import { beginRequest, directConnection } from '../../../src/net/outbound/http-connection.ts'
+import { createRequest, directConnection } from '../../../src/net/outbound/http-connection.ts'
 import { SocketDialer } from '../../../src/net/socket/socket-dialer.ts'
 import { readCertificate } from '../../support/certificates.ts'
 import { PATIENCE_MS } from '../../support/eventually.ts'
@@ -184,8 +184,8 @@ test('a cluster keeps serving while it is migrated to TLS node by node', async (
   const second = await startMember('n2', [...after.serverFlags, join])
   await registerEcho(first.addresses.upstream, before)
   await knowsEndpoint(second, 'n1')
-  await second.log.logged('node told its address', 2)
-  await first.log.logged('node told its address', 2)
+  await second.log.logged('node advertised an address', 2)
+  await first.log.logged('node advertised an address', 2)
   const ways = [
     { node: first, setup: before, to: 'n2' },
     { node: second, setup: after, to: 'n1' },
@@ -222,7 +222,7 @@ test('an outbound HTTPS request works when the server answers the handshake befo
   const tls = { connectOptions: () => ({ ca: authority.pem, host: url.hostname }) }
   const { signal } = new AbortController()
   const direct = directConnection({ url, tls, dialer: new SocketDialer(), signal })
-  const request = beginRequest(url, {
+  const request = createRequest(url, {
     createConnection: (options, created) =>
       direct.createConnection(options, (error, socket) => {
         Atomics.wait(answered, 0, 0, PATIENCE_MS)

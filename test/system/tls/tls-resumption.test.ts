@@ -21,13 +21,20 @@ async function resumedAt(first, others) {
   return visits.map(({ isResumed }) => isResumed)
 }
 
-test('TLS: a session resumes on the same port of another node, but not on its other ports', ACROSS_THE_HOUR, async () => {
-  const [one, other] = [await startServer(setup.serverFlags), await startServer(setup.serverFlags)]
-  const ports = PORTS.map((name) => other.addresses[name])
-  for (const name of PORTS) {
-    expect(await resumedAt(one.addresses[name], ports)).toEqual(PORTS.map((to) => to === name))
-  }
-})
+test(
+  'TLS: a session resumes on the same port of another node, but not on its other ports',
+  ACROSS_THE_HOUR,
+  async () => {
+    const [one, other] = [
+      await startServer(setup.serverFlags),
+      await startServer(setup.serverFlags),
+    ]
+    const ports = PORTS.map((name) => other.addresses[name])
+    for (const name of PORTS) {
+      expect(await resumedAt(one.addresses[name], ports)).toEqual(PORTS.map((to) => to === name))
+    }
+  },
+)
 
 test(
   'TLS: without a cluster secret, sessions resume across workers but not across nodes',

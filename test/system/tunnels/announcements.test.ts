@@ -6,7 +6,7 @@ import { hostname } from 'node:os'
 import { expect, onTestFinished, test } from 'vitest'
 import { parseAgent } from '../../../src/protocol/agent-announcement.ts'
 import type { AgentAnnouncement } from '../../../src/protocol/agent-announcement.ts'
-import { AGENT_FIELD } from '../../../src/protocol/header-fields.ts'
+import { AGENT_HEADER } from '../../../src/protocol/piko-headers.ts'
 import { GOSSIPED_FEATURES, NODE_FEATURES_VALUE } from '../../../src/protocol/node-announcement.ts'
 import { listen } from '../../../src/sdk/index.ts'
 import { ListenerTunnel } from '../../../src/sdk/tunnels/listener-tunnel.ts'
@@ -40,7 +40,7 @@ class HandshakeRecorder {
       'x-piko-cluster': nodes,
     })
     server.on('upgrade', (request, socket, head) => {
-      acceptWebSocket(request, { socket, head, fields: fields() }, (transport) => {
+      acceptWebSocket(request, { socket, head, headers: fields() }, (transport) => {
         transport.start({ bytes() {}, drained() {}, transportClosed() {} })
         recorder.transports.push(transport)
         recorder.seen.push(request.headers)
@@ -72,7 +72,7 @@ class HandshakeRecorder {
       })
     }
     return this.seen.map((headers) => {
-      const agent = parseAgent(String(headers[AGENT_FIELD]))
+      const agent = parseAgent(String(headers[AGENT_HEADER]))
       if ('error' in agent) throw new Error(agent.error)
       return agent
     })
@@ -131,7 +131,7 @@ test.each(['tunnels', 'connections'])(
 test("a node logs an agent's announcement, and replies with its own features", async () => {
   const { node, url } = await startNode()
   await startListener(url)
-  expect(node.log.fieldsOf('upstream connected')).toEqual([
+  expect(node.log.injectHeaders('upstream connected')).toEqual([
     expect.objectContaining({
       'listener-id': expect.stringMatching(/^[0-9a-f]{32}$/),
       platform: `${process.platform}-${process.arch}`,
@@ -181,16 +181,19 @@ test.each([
   ['wrongly typed', 'x-piko-agent: id=7\r\n'],
   ['longer than a kilobyte', `x-piko-agent: name="${'x'.repeat(1_024)}"\r\n`],
   ['repeated and malformed when joined', `x-piko-agent: id="${ID}"\r\nx-piko-agent: (\r\n`],
-])('an x-piko-agent header that is %s is ignored and counted, and the listener still connects', async (_what, fields) => {
-  const node = await startServer()
-  await handshake(node, fields)
-  await node.log.logged('upstream connected')
-  expect(node.log.fieldsOf('x-piko-agent ignored')).toEqual([
-    expect.objectContaining({ 'endpoint-id': ENDPOINT, reason: expect.any(String) }),
-  ])
-  expect(await metricOf(node, 'piko_upstreams_announcements_ignored_total')).toBe(1)
-  expect(node.log.fieldsOf('upstream connected')[0]).not.toHaveProperty('listener-id')
-})
+])(
+  'an x-piko-agent header that is %s is ignored and counted, and the listener still connects',
+  async (_what, fields) => {
+    const node = await startServer()
+    await handshake(node, fields)
+    await node.log.logged('upstream connected')
+    expect(node.log.injectHeaders('x-piko-agent ignored')).toEqual([
+      expect.objectContaining({ 'endpoint-id': ENDPOINT, reason: expect.any(String) }),
+    ])
+    expect(await metricOf(node, 'piko_upstreams_announcements_ignored_total')).toBe(1)
+    expect(node.log.injectHeaders('upstream connected')[0]).not.toHaveProperty('listener-id')
+  },
+)
 
 test('nodes gossip their relay version and features', async () => {
   const [n1] = await startCluster(2)

@@ -32,8 +32,8 @@ test("concurrent dials are limited, and every listener's first tunnel is dialled
   const count = DIALS_MAX * 2
   const url = await startPort((request, head) => {
     const node = request.headers['x-piko-avoid'] === undefined ? 'n1' : 'n2'
-    const fields = { 'x-piko-node': node, 'x-piko-cluster': '2' }
-    acceptWebSocket(request, { socket: request.socket, head, fields }, () => {})
+    const headers = { 'x-piko-node': node, 'x-piko-cluster': '2' }
+    acceptWebSocket(request, { socket: request.socket, head, headers }, () => {})
   })
   // The token function is called at the beginning of each dial.
   const order: number[] = []

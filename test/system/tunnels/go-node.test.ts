@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { UNKNOWN_CLIENT } from '../../../src/first-bytes/proxy-header.ts'
+import { UNKNOWN_CLIENT_HEADER } from '../../../src/first-bytes/proxy-header.ts'
 import { MuxConnection, MuxShared } from '../../../src/mux/mux-connection.ts'
 import { acceptWebSocket } from '../../../src/websocket/accept.ts'
 import { DEFAULT_SESSION_CONFIG } from '../../../src/yamux/config.ts'
@@ -20,10 +20,10 @@ const CONFIG = { ...DEFAULT_SESSION_CONFIG, role: 'server', acceptStreams: false
 /** Takes one tunnel; the test opens the streams. */
 async function deployedNode(named = false) {
   const server = createServer()
-  const fields = named ? { 'x-piko-node': 'n1' } : {}
+  const headers = named ? { 'x-piko-node': 'n1' } : {}
   const tunnel = new Promise<MuxConnection>((resolve) => {
     server.on('upgrade', (request, socket, head) => {
-      acceptWebSocket(request, { socket, head, fields }, (transport) => {
+      acceptWebSocket(request, { socket, head, headers }, (transport) => {
         const owner = { accepted() {}, peerGoAway() {}, closed() {} }
         resolve(new MuxConnection(transport, owner, { runtime: new MuxShared(), config: CONFIG }))
       })
@@ -57,7 +57,7 @@ test('a PROXY protocol service gets a header even though a Go Piko node sends no
   const start: StartAgent = async (at, service) =>
     startTcpAgent(at, service, { flags: ['--proxy-protocol', 'v2'] })
   const { peer } = await connection(start, 'hello')
-  expect(await peer.bytes(16)).toEqual(Buffer.from(UNKNOWN_CLIENT))
+  expect(await peer.bytes(16)).toEqual(Buffer.from(UNKNOWN_CLIENT_HEADER))
   expect(await peer.until('hello')).toBe('hello')
 })
 

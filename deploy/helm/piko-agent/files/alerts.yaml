@@ -1,5 +1,5 @@
-# Alerts about agents, for Prometheus. Agents have metrics once server.enabled is set.
-# Each runbook_url leads to a page of docs/manage/runbooks: what it means, what to check, what to do.
+# Prometheus alert rules for Piko agents. Agents expose metrics only if server.enabled is set.
+# Each runbook_url points to a page in docs/manage/runbooks on how to diagnose and fix the alert.
 groups:
   - name: piko-agents
     rules:
@@ -8,8 +8,8 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: Agent {{ $labels.instance }} does not respond
-          description: Prometheus cannot read the metrics of an agent that was there within the last hour.
+          summary: Agent {{ $labels.instance }} is not responding
+          description: Prometheus cannot scrape an agent that was up within the last hour.
           runbook_url: docs/manage/runbooks/agent-down.md
 
       - alert: PikoAgentDisconnected
@@ -17,8 +17,8 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: No agent of endpoint {{ $labels.endpoint }} is connected
-          description: The agents run and have no tunnel to any node. Clients of the endpoint get 502.
+          summary: No agent is connected for endpoint {{ $labels.endpoint }}
+          description: The agents are running but have no tunnel to any node. Requests to the endpoint get a 502.
           runbook_url: docs/manage/runbooks/agent-disconnected.md
 
       - alert: PikoServiceDown
@@ -26,8 +26,8 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: The service of endpoint {{ $labels.endpoint }} is down
-          description: Agent {{ $labels.instance }} cannot connect to it.
+          summary: The service behind endpoint {{ $labels.endpoint }} is down
+          description: Agent {{ $labels.instance }} cannot connect to the service.
           runbook_url: docs/manage/runbooks/service-down.md
 
       - alert: PikoAgentOnOneNode
@@ -35,6 +35,6 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $value }} listeners of {{ $labels.instance }} depend on a single node'
-          description: All of their tunnels lead to one node although there are others. Its death would interrupt them.
+          summary: '{{ $value }} listeners on {{ $labels.instance }} depend on a single node'
+          description: All of their tunnels go to the same node even though the cluster has others. Losing that node would interrupt them.
           runbook_url: docs/manage/runbooks/agent-on-one-node.md

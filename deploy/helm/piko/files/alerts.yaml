@@ -1,5 +1,5 @@
-# Alerts about nodes, for Prometheus. Severity `critical`: clients are affected, or soon will be.
-# Each runbook_url leads to a page of docs/manage/runbooks: what it means, what to check, what to do.
+# Prometheus alert rules for Piko nodes. `critical` means that clients are affected or soon will be.
+# Each runbook_url points to a page in docs/manage/runbooks on how to diagnose and fix the alert.
 groups:
   - name: piko-requests
     rules:
@@ -10,11 +10,11 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $value | humanizePercentage }} of the requests through Piko fail'
-          description: Upstreams of {{ $labels.job }} do not respond, or the way to them breaks off.
+          summary: '{{ $value | humanizePercentage }} of requests through Piko are failing'
+          description: Upstreams of {{ $labels.job }} are not responding, or connections to them are being lost.
           runbook_url: docs/manage/runbooks/requests-failing.md
 
-      # The endpoint `other` has the requests for names that no service ever had.
+      # The endpoint label `other` collects requests for endpoints that were never registered.
       - alert: PikoEndpointFailing
         expr: |
           sum by (job, endpoint) (rate(piko_endpoint_errors_total{
@@ -24,8 +24,8 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $value | humanizePercentage }} of the requests for endpoint {{ $labels.endpoint }} fail'
-          description: Its service is down or too slow, or its agents have lost their tunnels.
+          summary: '{{ $value | humanizePercentage }} of requests to endpoint {{ $labels.endpoint }} are failing'
+          description: The endpoint's service is down or too slow, or its agents have lost their tunnels.
           runbook_url: docs/manage/runbooks/endpoint-failing.md
 
       - alert: PikoRetriesDenied
@@ -33,8 +33,8 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Requests fail without a second attempt
-          description: So many upstreams of {{ $labels.job }} fail that retries have reached a fifth of all requests.
+          summary: Requests are failing without being retried
+          description: So many upstreams of {{ $labels.job }} are failing that the retry budget (20 % of requests) is exhausted.
           runbook_url: docs/manage/runbooks/retries-denied.md
 
   - name: piko-cluster
@@ -44,8 +44,8 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: Node {{ $labels.instance }} does not respond
-          description: Prometheus cannot read the metrics of a node that was there within the last hour.
+          summary: Node {{ $labels.instance }} is not responding
+          description: Prometheus cannot scrape a node that was up within the last hour.
           runbook_url: docs/manage/runbooks/node-down.md
 
       - alert: PikoNodeLost
@@ -53,8 +53,8 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: A node of {{ $labels.job }} disappeared without leaving
-          description: Other nodes lost contact with it within the last 10 minutes. It crashed, was killed, or is cut off.
+          summary: A node of {{ $labels.job }} disappeared without a graceful shutdown
+          description: Other nodes lost contact with it within the last 10 minutes. It crashed, was killed, or is partitioned from the cluster.
           runbook_url: docs/manage/runbooks/node-lost.md
 
       - alert: PikoNodeNotReady
@@ -62,8 +62,8 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Node {{ $labels.instance }} runs and takes no requests
-          description: It has not finished its start, usually because it finds no other node, or its gossip port receives nothing.
+          summary: Node {{ $labels.instance }} is running but not ready
+          description: The node has not finished starting, usually because it cannot find any peers or its gossip port receives no traffic.
           runbook_url: docs/manage/runbooks/node-not-ready.md
 
       - alert: PikoNodeUninformed
@@ -71,8 +71,8 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: Node {{ $labels.instance }} serves without the records of the cluster
-          description: It reached no serving node at its start. It may admit revoked tokens and blocked endpoints.
+          summary: Node {{ $labels.instance }} is serving without the cluster's state
+          description: The node could not reach any serving peer at startup. It may accept revoked tokens and serve blocked endpoints.
           runbook_url: docs/manage/runbooks/node-uninformed.md
 
       - alert: PikoDatabaseDown
@@ -81,10 +81,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Node {{ $labels.instance }} cannot use its database
-          description: Traffic goes on, but revocations, blocks and changes of tenants get a 503.
+          description: Traffic is unaffected, but revocations, blocks and tenant changes fail with a 503.
           runbook_url: docs/manage/runbooks/database-down.md
 
-      # It leaves to PikoNodeUninformed, PikoNodeNotReady and PikoDatabaseDown what they report.
+      # Excludes problems that have their own alert, such as PikoNodeUninformed, PikoNodeNotReady
+      # and PikoDatabaseDown.
       - alert: PikoNodeHasProblem
         expr: |
           piko_problem{code!~"uninformed|isolated|config-not-reloaded|certificate-.*"} == 1
@@ -92,8 +93,8 @@ groups:
         for: 15s
         labels: { severity: warning }
         annotations:
-          summary: 'Node {{ $labels.instance }} has the problem {{ $labels.code }}'
-          description: The command "piko status problems" shows the reason and the remedy.
+          summary: 'Node {{ $labels.instance }} reports the problem {{ $labels.code }}'
+          description: Run "piko status problems" for the cause and the fix.
           runbook_url: docs/manage/runbooks/node-has-problem.md
 
       - alert: PikoClusterSplit
@@ -103,8 +104,8 @@ groups:
         for: 3m
         labels: { severity: critical }
         annotations:
-          summary: Nodes of {{ $labels.job }} disagree about who belongs to the cluster
-          description: Requests that reach a node of one part find no endpoints of the other part.
+          summary: Nodes of {{ $labels.job }} disagree about cluster membership
+          description: The cluster is partitioned. Requests that arrive on one side cannot reach endpoints on the other.
           runbook_url: docs/manage/runbooks/cluster-split.md
 
       - alert: PikoTunnelsLost
@@ -114,8 +115,8 @@ groups:
         for: 3m
         labels: { severity: critical }
         annotations:
-          summary: More than half of the tunnels of {{ $labels.job }} are gone
-          description: '{{ $value }} are left. Agents have stopped, or do not reach the nodes.'
+          summary: More than half of the tunnels of {{ $labels.job }} were lost
+          description: '{{ $value }} tunnels remain. Agents have stopped or cannot reach the nodes.'
           runbook_url: docs/manage/runbooks/tunnels-lost.md
 
   - name: piko-capacity
@@ -126,7 +127,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} is at {{ $value | humanizePercentage }} of its capacity'
-          description: Its event loop has hardly any time left, so that requests wait for each other.
+          description: The event loop is nearly saturated, so requests are queueing.
           runbook_url: docs/manage/runbooks/event-loop-busy.md
 
       - alert: PikoHeapNearLimit
@@ -134,8 +135,8 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its heap'
-          description: At 100 % the process ends, with every request in flight.
+          summary: '{{ $labels.instance }} is using {{ $value | humanizePercentage }} of its heap'
+          description: At 100 %, the process crashes and all in-flight requests fail.
           runbook_url: docs/manage/runbooks/heap-near-limit.md
 
       - alert: PikoFilesNearLimit
@@ -143,8 +144,8 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors'
-          description: Each connection and each tunnel takes one. Without any left, new ones are refused.
+          summary: '{{ $labels.instance }} is using {{ $value | humanizePercentage }} of its file descriptors'
+          description: Each connection and tunnel uses a file descriptor. When they run out, new connections are refused.
           runbook_url: docs/manage/runbooks/files-near-limit.md
 
       - alert: PikoLimitReached
@@ -155,8 +156,8 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.instance }} refuses work because of {{ $labels.limit }}'
-          description: The node protects itself. Clients and agents get errors although nothing is broken.
+          summary: '{{ $labels.instance }} is shedding load because of {{ $labels.limit }}'
+          description: The node is protecting itself from overload. Clients and agents get errors even though nothing is broken.
           runbook_url: docs/manage/runbooks/limit-reached.md
 
       - alert: PikoTenantNearLimit
@@ -167,8 +168,8 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: 'Tenant {{ $labels.tenant }} uses {{ $value | humanizePercentage }} of its {{ $labels.limit }}'
-          description: At 100 % its agents or clients are refused. Other tenants are not affected.
+          summary: 'Tenant {{ $labels.tenant }} is using {{ $value | humanizePercentage }} of its {{ $labels.limit }}'
+          description: At 100 %, the tenant's agents or clients are rejected. Other tenants are not affected.
           runbook_url: docs/manage/runbooks/tenant-near-limit.md
 
   - name: piko-security
@@ -180,8 +181,8 @@ groups:
         for: 1h
         labels: { severity: critical }
         annotations:
-          summary: 'A certificate of the {{ $labels.port }} port expires in {{ $value | humanizeDuration }}'
-          description: 'Its renewal has failed. "piko status problems" shows which one {{ $labels.instance }} needs.'
+          summary: 'A certificate for the {{ $labels.port }} port expires in {{ $value | humanizeDuration }}'
+          description: 'Renewal has failed. Run "piko status problems" to see which certificate {{ $labels.instance }} needs.'
           runbook_url: docs/manage/runbooks/certificate-expiring.md
 
       - alert: PikoCertificateNotIssued
@@ -190,7 +191,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'Automatic certificates are {{ $labels.state }}'
-          description: '{{ $labels.job }} does not get the certificates of {{ $value }} names.'
+          description: '{{ $labels.job }} cannot obtain certificates for {{ $value }} names.'
           runbook_url: docs/manage/runbooks/certificate-not-issued.md
 
       - alert: PikoAgentsRefused
@@ -198,8 +199,8 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: 'Agents are refused: {{ $labels.reason }}'
-          description: Their tokens do not give access to {{ $labels.job }}, and they go on trying.
+          summary: 'Agents are being rejected: {{ $labels.reason }}'
+          description: The agents' tokens do not grant access to {{ $labels.job }}, and the agents keep retrying.
           runbook_url: docs/manage/runbooks/agents-refused.md
 
       - alert: PikoKeySetNotLoaded
@@ -209,8 +210,8 @@ groups:
         for: 10m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.instance }} cannot load the keys that verify tokens'
-          description: Tokens that are signed with a new key are refused, and after a restart all tokens are.
+          summary: '{{ $labels.instance }} cannot load the JWKS for verifying tokens'
+          description: Tokens signed with a new key are rejected. After a restart, all tokens will be rejected.
           runbook_url: docs/manage/runbooks/key-set-not-loaded.md
 
       - alert: PikoConfigNotReloaded
@@ -218,8 +219,8 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} runs with an old configuration'
-          description: The changed file has a mistake. The next restart would fail.
+          summary: '{{ $labels.instance }} failed to reload its configuration'
+          description: The changed config file is invalid, so the old configuration is still in use. The next restart would fail.
           runbook_url: docs/manage/runbooks/config-not-reloaded.md
 
       - alert: PikoWebhookFailing
@@ -229,6 +230,6 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.webhook }} accepts no events of {{ $labels.job }}'
-          description: Events wait for an hour. After that they are lost.
+          summary: '{{ $labels.webhook }} is not accepting events from {{ $labels.job }}'
+          description: Undelivered events are queued for an hour and then dropped.
           runbook_url: docs/manage/runbooks/webhook-failing.md

@@ -1,15 +1,15 @@
 import type { RouteKey } from '../../../cluster/route-key.ts'
-import { endpointPattern } from '../../balancing/endpoint-pattern.ts'
+import { compileEndpointPattern } from '../../balancing/endpoint-pattern.ts'
 import type { Fault } from '../../problems/problem-list.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import type { AccessMethod } from '../access-method.ts'
-import { type AccessRule, reachOf } from './settings.ts'
-import { hasPath } from './rule-choice.ts'
+import { type AccessRule, getRuleScopes } from './settings.ts'
+import { hasPath } from './rule-selection.ts'
 
 /** An indexed rule, with its position in the evaluation order. */
-interface Entry {
+interface IndexedRule {
   readonly rule: AccessRule
-  readonly place: number
+  readonly position: number
   readonly endpoint: RegExp
   readonly tenant: RegExp | undefined
 }
@@ -22,19 +22,19 @@ export class AccessRules {
   /** The access methods that features provide, by name. */
   readonly methods = new Map<string, AccessMethod>()
   /** The rules created at run time. Updated by `setRuntimeRules`. */
-  made: readonly AccessRule[] = []
+  runtimeRules: readonly AccessRule[] = []
   /** One problem for each invalid stored rule. */
   faults: readonly Fault[] = []
-  private ofFile: readonly AccessRule[]
+  private fileRules: readonly AccessRule[]
   private rules: readonly AccessRule[] = []
   /** The rules without a wildcard, by lowercase endpoint id. */
-  private readonly named = new Map<string, Entry[]>()
-  private patterns: Entry[] = []
+  private readonly byEndpointId = new Map<string, IndexedRule[]>()
+  private patterns: IndexedRule[] = []
   private readonly watchers: (() => void)[] = []
 
-  constructor(ofFile: readonly AccessRule[]) {
-    this.ofFile = ofFile
-    this.index()
+  constructor(fileRules: readonly AccessRule[]) {
+    this.fileRules = fileRules
+    this.rebuildIndex()
   }
 
   /** All rules, in evaluation order. */
@@ -42,61 +42,62 @@ export class AccessRules {
     return this.rules
   }
 
-  configure(ofFile: readonly AccessRule[]): void {
-    this.ofFile = ofFile
-    this.index()
+  configure(fileRules: readonly AccessRule[]): void {
+    this.fileRules = fileRules
+    this.rebuildIndex()
   }
 
   /** Replaces the rules created at run time. */
-  setMade(made: readonly AccessRule[]): void {
-    this.made = made
-    this.faults = made
+  setRuntimeRules(runtimeRules: readonly AccessRule[]): void {
+    this.runtimeRules = runtimeRules
+    this.faults = runtimeRules
       .flatMap(({ invalid }) => invalid?.name ?? [])
       .map((name) => ({
         code: 'invalid-rule',
         subject: name,
         text: `access rule ${name} is invalid and denies all requests`,
-        remedy: 'run "piko status access" for the reason, then fix it with "piko admin set-rule" ' +
+        remedy:
+          'run "piko status access" for the reason, then fix it with "piko admin set-rule" ' +
           'or "delete-rule"',
       }))
-    this.index()
+    this.rebuildIndex()
   }
 
   /** Registers a callback that runs after each `configure` and `setRuntimeRules`. */
-  watch(changed: () => void): void {
-    this.watchers.push(changed)
+  watch(onChange: () => void): void {
+    this.watchers.push(onChange)
   }
 
   /**
    * Returns the rules that can apply to an endpoint, up to and including the first one without a
    * path.
    */
-  of(routeKey: RouteKey): readonly AccessRule[] {
+  get(routeKey: RouteKey): readonly AccessRule[] {
     if (this.rules.length === 0) return this.rules
     const { tenantId, endpointId } = splitRouteKey(routeKey)
     const id = endpointId.toLowerCase()
-    const rules = [...(this.named.get(id) ?? []), ...this.patterns]
+    const rules = [...(this.byEndpointId.get(id) ?? []), ...this.patterns]
       .filter(({ tenant }) => (tenantId === '' ? tenant === undefined : tenant?.test(tenantId)))
       .filter(({ endpoint }) => endpoint.test(id))
-      .toSorted((a, b) => a.place - b.place)
+      .toSorted((a, b) => a.position - b.position)
       .map(({ rule }) => rule)
     const last = rules.findIndex((rule) => !hasPath(rule))
     return [...new Set(last < 0 ? rules : rules.slice(0, last + 1))]
   }
 
-  private index(): void {
-    this.rules = [...this.ofFile, ...this.made]
-    this.named.clear()
+  private rebuildIndex(): void {
+    this.rules = [...this.fileRules, ...this.runtimeRules]
+    this.byEndpointId.clear()
     this.patterns = []
-    for (const [place, rule] of this.rules.entries()) {
-      for (const reach of reachOf(rule)) {
-        const id = reach.endpoint.toLowerCase()
-        const tenant = reach.tenant === '' ? undefined : endpointPattern(reach.tenant)
-        const entry = { rule, place, endpoint: endpointPattern(id), tenant }
+    for (const [position, rule] of this.rules.entries()) {
+      for (const scope of getRuleScopes(rule)) {
+        const id = scope.endpoint.toLowerCase()
+        const tenant = scope.tenant === '' ? undefined : compileEndpointPattern(scope.tenant)
+        const entry = { rule, position, endpoint: compileEndpointPattern(id), tenant }
         if (id.includes('*')) this.patterns.push(entry)
-        else this.named.set(id, [...(this.named.get(id) ?? []), entry])
+        else this.byEndpointId.set(id, [...(this.byEndpointId.get(id) ?? []), entry])
       }
     }
-    for (const changed of this.watchers) changed()
+    for (const onChange of this.watchers) onChange()
   }
 }

@@ -1,5 +1,5 @@
-import { foldedAddress } from '../../../auth/claims.ts'
-import { type Caller, valuesOf } from '../caller.ts'
+import { lowercaseEmail } from '../../../auth/claims.ts'
+import { type Caller, getCallerValues } from '../caller.ts'
 
 /** A claim that a rule requires. */
 export interface ClaimCondition {
@@ -18,7 +18,7 @@ const PAIR = /^(.+?): (.+)$/s
 /**
  * Matches `*@example.com`, which accepts every address in that domain but not in its subdomains.
  */
-const OF_DOMAIN = /^\*(@[^\s*@,.]+(?:\.[^\s*@,.]+)*)$/
+const DOMAIN_PATTERN = /^\*(@[^\s*@,.]+(?:\.[^\s*@,.]+)*)$/
 
 /** Matches an unescaped asterisk. */
 const WILDCARD = /(?<!\\)\*/
@@ -29,46 +29,46 @@ const WILDCARD = /(?<!\\)\*/
  */
 const FILE_SYNTAX = /^\{.*\}$|: (?:\[.*\]|'.*'|".*")$/s
 
-const known = new WeakMap<readonly string[], readonly ClaimCondition[]>()
+const conditionCache = new WeakMap<readonly string[], readonly ClaimCondition[]>()
 
 /**
  * Parses a list of `name: value` pairs into one condition per claim name, holding all of its
  * values.
  */
-export function conditionsOf(pairs: readonly string[]): readonly ClaimCondition[] {
-  const cached = known.get(pairs)
+export function parseClaimConditions(pairs: readonly string[]): readonly ClaimCondition[] {
+  const cached = conditionCache.get(pairs)
   if (cached !== undefined) return cached
   const byName = new Map<string, string[]>()
   for (const pair of pairs) {
     const [, name = '', value = ''] = PAIR.exec(pair) ?? []
     byName.set(name, [...(byName.get(name) ?? []), value])
   }
-  const conditions = Array.from(byName, ([name, values]) => conditionOf(name, values))
-  known.set(pairs, conditions)
+  const conditions = Array.from(byName, ([name, values]) => buildCondition(name, values))
+  conditionCache.set(pairs, conditions)
   return conditions
 }
 
 /**
  * Returns the first condition that the caller does not satisfy. An anonymous caller satisfies none.
  */
-export function unmetCondition(
+export function findUnmetCondition(
   pairs: readonly string[],
   caller: Caller | undefined,
 ): ClaimCondition | undefined {
   if (pairs.length === 0) return undefined
-  return conditionsOf(pairs).find(
-    ({ name, accepts }) => caller === undefined || !valuesOf(caller, name).some(accepts),
+  return parseClaimConditions(pairs).find(
+    ({ name, accepts }) => caller === undefined || !getCallerValues(caller, name).some(accepts),
   )
 }
 
 /** Validates a `name: value` pair. Returns an error message if no caller could satisfy it. */
-export function pairMistake(pair: string): string | undefined {
+export function validateClaimPair(pair: string): string | undefined {
   const [, name, value = ''] = PAIR.exec(pair) ?? []
   if (name === undefined) return 'a claim needs a name and a value'
   if (FILE_SYNTAX.test(pair)) {
     return "write a claim without brackets or quotes, once for each value: --claims 'groups: ops'"
   }
-  if (OF_DOMAIN.test(value)) return undefined
+  if (DOMAIN_PATTERN.test(value)) return undefined
   if (WILDCARD.test(value)) {
     return `${name}: the only pattern is *@example.com; write \\* if the claim has an asterisk`
   }
@@ -76,15 +76,15 @@ export function pairMistake(pair: string): string | undefined {
   return 'email must be one address, or *@example.com for all of a domain'
 }
 
-function conditionOf(name: string, values: readonly string[]): ClaimCondition {
-  const fold = name === 'email' ? foldedAddress : (value: string): string => value
+function buildCondition(name: string, values: readonly string[]): ClaimCondition {
+  const normalize = name === 'email' ? lowercaseEmail : (value: string): string => value
   const domains = new Set(
-    values.flatMap((value) => OF_DOMAIN.exec(foldedAddress(value))?.[1] ?? []),
+    values.flatMap((value) => DOMAIN_PATTERN.exec(lowercaseEmail(value))?.[1] ?? []),
   )
-  const exact = new Set(values.map((value) => fold(value.replaceAll('\\*', '*'))))
+  const exact = new Set(values.map((value) => normalize(value.replaceAll('\\*', '*'))))
   // Split at the first @, so that a value such as a@b@example.com matches no domain.
-  const domainOf = (value: string): string => foldedAddress(value.slice(value.indexOf('@')))
+  const getDomain = (value: string): string => lowercaseEmail(value.slice(value.indexOf('@')))
   const accepts = (value: string): boolean =>
-    exact.has(fold(value)) || (domains.size > 0 && domains.has(domainOf(value)))
+    exact.has(normalize(value)) || (domains.size > 0 && domains.has(getDomain(value)))
   return { name, values, accepts }
 }

@@ -1,10 +1,10 @@
-import { unexpanded } from '../../../config/read/expand-env.ts'
+import { findUnexpandedVariable } from '../../../config/read/expand-env.ts'
 import { endpointIdError } from '../../../net/endpoint-id.ts'
 
 /** Matches a URL and captures its host. */
 export const URL_WITH_HOST = /^[a-z][a-z\d+.-]*:\/\/(?:[^/?#@]*@)?([^/?#]*)/i
 
-const ONE_EACH = 'write one rule for each, or a pattern with *'
+const LIST_HINT = 'write one rule for each, or a pattern with *'
 
 /**
  * Validates a rule's `endpoint` pattern. Returns an error message, or undefined if it is valid.
@@ -20,21 +20,21 @@ export function endpointPatternError(pattern: string): string | undefined {
     return 'endpoint is a URL: write the id of the endpoint, such as wiki, and put a path in path'
   }
   if (pattern.includes(',')) {
-    return `endpoint is no list: ${ONE_EACH}, which also matches a comma in an id`
+    return `endpoint is no list: ${LIST_HINT}, which also matches a comma in an id`
   }
-  const variable = pattern.includes('${') ? unexpanded(pattern) : undefined
+  const variable = pattern.includes('${') ? findUnexpandedVariable(pattern) : undefined
   if (variable !== undefined) {
     const remedy = 'write the id, or start with --config.expand-env'
     return `endpoint has ${variable}, which was not replaced: ${remedy}`
   }
-  const shortest = pattern.replaceAll('*', '')
-  return shortest === '' ? undefined : endpointIdError(shortest, '')
+  const shortestMatch = pattern.replaceAll('*', '')
+  return shortestMatch === '' ? undefined : endpointIdError(shortestMatch, '')
 }
 
 /** Validates a rule's `tenant` pattern. Returns an error message, or undefined if it is valid. */
 export function tenantPatternError(pattern: string): string | undefined {
   if (/^[\w.-]{0,64}$/.test(pattern.replaceAll('*', ''))) return undefined
   return pattern.includes(',')
-    ? `tenant is no list: ${ONE_EACH}`
+    ? `tenant is no list: ${LIST_HINT}`
     : 'tenant matches nothing: write an id (up to 64 of A-Z a-z 0-9 . _ -), or a pattern with *'
 }

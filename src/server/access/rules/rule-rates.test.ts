@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { asRouteKey } from '../../../cluster/route-key.ts'
 import type { AccessRule } from './settings.ts'
-import { COUNTS_MAX, RuleRates } from './rule-rates.ts'
+import { BUCKETS_MAX, RuleRates } from './rule-rates.ts'
 
 /** Endpoints have upstreams unless their names begin with `made-up`. */
 function ratesOf(rate: string, processCount = 1) {
@@ -23,11 +23,14 @@ test.each([
   ['7/s', 1, 7],
   ['100/s', 4, 25],
   ['1/s', 4, 1],
-])('RuleRates: a rate of %s split across %i processes gives each a burst of %i', (rate, processes, count) => {
-  const { take } = ratesOf(rate, processes)
-  const waits = Array.from({ length: 200 }, () => take('a', 1_234.5))
-  expect(waits.filter((waitMs) => waitMs === 0)).toHaveLength(count)
-})
+])(
+  'RuleRates: a rate of %s split across %i processes gives each a burst of %i',
+  (rate, processes, count) => {
+    const { take } = ratesOf(rate, processes)
+    const waits = Array.from({ length: 200 }, () => take('a', 1_234.5))
+    expect(waits.filter((waitMs) => waitMs === 0)).toHaveLength(count)
+  },
+)
 
 test('RuleRates: unknown endpoints share one token bucket', () => {
   const { rates, take } = ratesOf('1/h')
@@ -37,8 +40,8 @@ test('RuleRates: unknown endpoints share one token bucket', () => {
 
 test('RuleRates: a full table evicts only fully refilled buckets', () => {
   const { rates, take } = ratesOf('1/m')
-  for (let i = 0; i < COUNTS_MAX + 10; i++) take(`served-${i}`, 0)
-  expect(rates.size).toBe(COUNTS_MAX + 1)
+  for (let i = 0; i < BUCKETS_MAX + 10; i++) take(`served-${i}`, 0)
+  expect(rates.size).toBe(BUCKETS_MAX + 1)
   expect(take('served-0', 30_000)).toBe(30_000)
   expect(take('another', 60_000)).toBe(0)
   expect(rates.size).toBe(1)

@@ -1,6 +1,6 @@
 import type { RouteKey } from '../../../cluster/route-key.ts'
 import { bucketDebtMs, chargeBucket } from '../../../std/token-bucket.ts'
-import { type AccessRule, rateOf } from './settings.ts'
+import { type AccessRule, parseRate } from './settings.ts'
 
 export interface RuleRatesOptions {
   /** The number of processes that serve clients. Each gets an equal fraction of the rate. */
@@ -8,7 +8,7 @@ export interface RuleRatesOptions {
   readonly isServed: (routeKey: RouteKey) => boolean
 }
 
-export const COUNTS_MAX = 50_000
+export const BUCKETS_MAX = 50_000
 
 const SWEEP_MS = 1_000
 
@@ -24,7 +24,7 @@ export class RuleRates {
   private readonly options: RuleRatesOptions
   /** Keyed by the rule's content, so that a config reload does not refill the buckets. */
   private readonly buckets = new Map<string, number>()
-  private sweptMs = Number.NEGATIVE_INFINITY
+  private lastSweepMs = Number.NEGATIVE_INFINITY
 
   constructor(options: RuleRatesOptions) {
     this.options = options
@@ -36,11 +36,11 @@ export class RuleRates {
 
   /** Takes a token and returns 0, or returns the time until a token is available. */
   take(rule: AccessRule, routeKey: RouteKey, nowMs: number): number {
-    const rate = rateOf(rule)
+    const rate = parseRate(rule)
     if (rate === undefined) return 0
     const requests = rate.requests / this.options.processCount
     const costMs = rate.windowMs / requests
-    const key = this.keyOf(rule, routeKey, nowMs)
+    const key = this.bucketKey(rule, routeKey, nowMs)
     const bucket = this.buckets.get(key)
     const waitMs = bucketDebtMs(bucket, nowMs) - (Math.ceil(requests) - 1) * costMs
     // Tolerate floating-point rounding errors.
@@ -49,17 +49,17 @@ export class RuleRates {
     return 0
   }
 
-  private keyOf(rule: AccessRule, routeKey: RouteKey, nowMs: number): string {
-    const shared = `${rule.tenant}\n${rule.endpoint}\n${rule.path}\n${rule.rate}\n`
-    const own = shared + routeKey
-    if (this.buckets.has(own)) return own
-    if (this.size >= COUNTS_MAX) this.sweep(nowMs)
-    return this.size < COUNTS_MAX && this.options.isServed(routeKey) ? own : shared
+  private bucketKey(rule: AccessRule, routeKey: RouteKey, nowMs: number): string {
+    const sharedKey = `${rule.tenant}\n${rule.endpoint}\n${rule.path}\n${rule.rate}\n`
+    const endpointKey = sharedKey + routeKey
+    if (this.buckets.has(endpointKey)) return endpointKey
+    if (this.size >= BUCKETS_MAX) this.sweep(nowMs)
+    return this.size < BUCKETS_MAX && this.options.isServed(routeKey) ? endpointKey : sharedKey
   }
 
   private sweep(nowMs: number): void {
-    if (nowMs - this.sweptMs < SWEEP_MS) return
-    this.sweptMs = nowMs
+    if (nowMs - this.lastSweepMs < SWEEP_MS) return
+    this.lastSweepMs = nowMs
     for (const [key, fullAtMs] of this.buckets) if (fullAtMs <= nowMs) this.buckets.delete(key)
   }
 }

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
 import { loadValue } from '../../../config/read/load-config.ts'
 import { proxySection } from '../../proxy/settings.ts'
-import { routeKeyOf } from '../../tenants/route-key.ts'
+import { toRouteKey } from '../../tenants/route-key.ts'
 import { AccessRules } from './access-rules.ts'
-import { ruleSettings } from './settings.ts'
-import { tenantlessRules, unreachedAccessRules } from './rule-advice.ts'
+import { toRuleSettings } from './settings.ts'
+import { findUnusableTenantRules, findShadowedAccessRules } from './rule-warnings.ts'
 
 const rulesOf = (...access: object[]) => loadValue(proxySection, { access }).access
 
@@ -43,7 +43,7 @@ test.each([
 
 test('toRuleSettings: claim names and values may contain colons and commas', () => {
   const claims = { 'cognito:groups': ['a', 'b: c'], 'https://a.test/ou': 'cn=x,dc=y' }
-  expect(ruleSettings(rulesOf({ endpoint: 'a', claims })[0]).claims).toEqual({
+  expect(toRuleSettings(rulesOf({ endpoint: 'a', claims })[0]).claims).toEqual({
     'cognito:groups': ['a', 'b: c'],
     'https://a.test/ou': ['cn=x,dc=y'],
   })
@@ -58,12 +58,12 @@ test('findShadowedAccessRules: warns about a rule that an earlier rule fully sha
     { endpoint: 'app-a', tenant: 'acme' },
     { endpoint: 'www' },
   )
-  expect([...unreachedAccessRules(rules)]).toMatchObject([
+  expect([...findShadowedAccessRules(rules)]).toMatchObject([
     { text: 'rule 3 (App-a /api/v1) never applies: rule 1 (app-* /api) overrides it' },
     { text: 'rule 6 (www) never applies: rule 4 (*) overrides it' },
   ])
-  expect([...tenantlessRules(rules, false)]).toHaveLength(1)
-  expect([...tenantlessRules(rules, undefined)]).toEqual([])
+  expect([...findUnusableTenantRules(rules, false)]).toHaveLength(1)
+  expect([...findUnusableTenantRules(rules, undefined)]).toEqual([])
 })
 
 test('AccessRules: lists config file rules first and stops at the first rule without a path', () => {
@@ -74,9 +74,9 @@ test('AccessRules: lists config file rules first and stops at the first rule wit
     { endpoint: '*' },
   )
   const rules = new AccessRules([api!, ofTenants!])
-  expect(rules.of(routeKeyOf('', 'www'))).toEqual([])
-  rules.setMade([app!, all!])
-  expect(rules.of(routeKeyOf('', 'App'))).toEqual([api, app])
-  expect(rules.of(routeKeyOf('', 'www'))).toEqual([all])
-  expect(rules.of(routeKeyOf('acme', 'app'))).toEqual([ofTenants])
+  expect(rules.get(toRouteKey('', 'www'))).toEqual([])
+  rules.setRuntimeRules([app!, all!])
+  expect(rules.get(toRouteKey('', 'App'))).toEqual([api, app])
+  expect(rules.get(toRouteKey('', 'www'))).toEqual([all])
+  expect(rules.get(toRouteKey('acme', 'app'))).toEqual([ofTenants])
 })

@@ -4,27 +4,34 @@ import { path } from '../../../config/schema/file-fields.ts'
 import type { YamlName } from '../../../config/schema/names.ts'
 import { flag } from '../../../config/schema/number-fields.ts'
 import type { ConfigOf, Diagnostic, List } from '../../../config/schema/section.ts'
-import { childrenOf, items, list, section } from '../../../config/schema/section.ts'
+import { getChildren, items, list, section } from '../../../config/schema/section.ts'
 import { choice, text, url } from '../../../config/schema/text-fields.ts'
-import { networks } from '../../../net/limits/settings.ts'
-import { conditionsOf, pairMistake } from './claim-conditions.ts'
-import { prefixError } from '../../../http/request-path.ts'
+import { cidrList } from '../../../net/limits/settings.ts'
+import { parseClaimConditions, validateClaimPair } from './claim-conditions.ts'
+import { validatePathPrefix } from '../../../http/request-path.ts'
 import { endpointPatternError, tenantPatternError } from './rule-patterns.ts'
 
 /** The valid values of `allow`. */
-export const ADMISSIONS = ['public', 'token', 'login', 'oauth', 'basic', 'forward'] as const
-export type Admission = (typeof ADMISSIONS)[number]
+export const ACCESS_METHOD_NAMES = [
+  'public',
+  'token',
+  'login',
+  'oauth',
+  'basic',
+  'forward',
+] as const
+export type AccessMethodName = (typeof ACCESS_METHOD_NAMES)[number]
 
 const RATE = /^([1-9]\d{0,8})\/([smh])$/
 const WINDOWS_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000 }
 
-const PASSED_MAX = 16
+const FORWARD_HEADERS_MAX = 16
 
 /**
  * Headers that `forward_headers` may not list: those that Piko sets, and framing and hop-by-hop
  * headers.
  */
-const NOT_PASSED = new RegExp(
+const RESERVED_HEADERS = new RegExp(
   '^(x-pi[kc]o-.*|x-forwarded-(for|host|proto|user|email|groups)|x-request-id|cdn-loop|host|' +
     'content-.*|transfer-encoding|trailer|te|expect|connection|upgrade|keep-alive|' +
     '(proxy|sec-websocket)-.*|http2-settings)$',
@@ -43,7 +50,7 @@ export function claimList(ifEmpty: IfEmpty, help: string): List<string> {
     ifEmpty: 'refused',
     help: 'A claim and a value.',
     allowed: 'name: value',
-    check: pairMistake,
+    check: validateClaimPair,
   })
   return list({ ifEmpty, of, isPairs: true, hasLists: true, help })
 }
@@ -62,22 +69,23 @@ const ruleFields = {
     check: tenantPatternError,
     help:
       'Tenant that owns the endpoints; * matches any characters. A rule without a tenant ' +
-        "never matches a tenant's endpoint.",
+      "never matches a tenant's endpoint.",
   }),
   path: text({
     ifEmpty: 'refused',
-    help: 'Path prefix that the rule applies to, such as /api. By default the rule applies to ' +
+    help:
+      'Path prefix that the rule applies to, such as /api. By default the rule applies to ' +
       'all paths.',
-    check: prefixError,
+    check: validatePathPrefix,
   }),
-  allow: list<Admission>({
+  allow: list<AccessMethodName>({
     ifEmpty: 'harmless',
-    of: choice<Admission>(ADMISSIONS, { help: 'An access method.' }),
+    of: choice<AccessMethodName>(ACCESS_METHOD_NAMES, { help: 'An access method.' }),
     help:
       'Allowed access methods. Any one of them grants access, and an empty list denies ' +
-        'everyone. public: everyone. token: a proxy.auth token. login: a browser logged in ' +
-        'through proxy.login. oauth: an access token from that provider. basic: a password ' +
-        'from users_file. forward: anyone that forward_url accepts.',
+      'everyone. public: everyone. token: a proxy.auth token. login: a browser logged in ' +
+      'through proxy.login. oauth: an access token from that provider. basic: a password ' +
+      'from users_file. forward: anyone that forward_url accepts.',
   }),
   claims: claimList(
     'refused',
@@ -86,9 +94,10 @@ const ruleFields = {
       '*@example.com matches all addresses in a domain. As a flag, repeat it for each value: ' +
       'groups: ops.',
   ),
-  networks: networks({
+  networks: cidrList({
     ifEmpty: 'refused',
-    help: 'Client IP allowlist: addresses or CIDR ranges (10.0.0.0/8). By default any address is ' +
+    help:
+      'Client IP allowlist: addresses or CIDR ranges (10.0.0.0/8). By default any address is ' +
       'allowed.',
   }),
   rate: text({
@@ -96,11 +105,13 @@ const ruleFields = {
     allowed: 'a number of requests per second, minute or hour: 100/s, 600/m, 1000/h',
     help:
       'Rate limit for requests admitted by this rule, per node and endpoint, shared by all ' +
-        'callers. Excess requests get a 429.',
+      'callers. Excess requests get a 429.',
     check: (rate) => (rate === '' || RATE.test(rate) ? undefined : 'rate is not a rate'),
   }),
   preflight: flag({
-    help: 'Whether to forward CORS preflight requests, which never carry credentials, to the service.',
+    help:
+      'Whether to forward CORS preflight requests, which never ' +
+      'carry credentials, to the service.',
   }),
   usersFile: path({
     ifEmpty: 'harmless',
@@ -112,10 +123,10 @@ const ruleFields = {
   }),
   forwardHeaders: list({
     ifEmpty: 'harmless',
-    of: text({ ifEmpty: 'refused', help: 'A header name.', check: passedHeaderMistake }),
+    of: text({ ifEmpty: 'refused', help: 'A header name.', check: validateForwardHeader }),
     help:
       "For forward: headers to copy from the auth server's response to the service, such as " +
-        'Authorization. Client headers with these names are removed.',
+      'Authorization. Client headers with these names are removed.',
   }),
   audiences: list({
     ifEmpty: 'harmless',
@@ -132,14 +143,14 @@ const ruleFields = {
   }),
 }
 
-const PRINTED_BY_0_3 =
+const KEYS_PRINTED_BY_V0_3 =
   'endpoint tenant path allow claims networks rate preflight ' +
   'users_file forward_url audiences scopes'
 
 /** One rule in `proxy.access`. Its values are plain JSON. */
 export const accessRuleSection = section(ruleFields, {
-  printedKeys: PRINTED_BY_0_3.split(' '),
-  check: (rule) => ruleMistakes(rule),
+  printedKeys: KEYS_PRINTED_BY_V0_3.split(' '),
+  check: (rule) => validateRule(rule),
   *advise({ endpoint }) {
     if (!/[\s;|]/.test(endpoint)) return
     const remedy = 'for several, write one rule for each'
@@ -147,8 +158,7 @@ export const accessRuleSection = section(ruleFields, {
   },
   *checkFiles({ usersFile }) {
     if (usersFile === '') return
-    for (const mistake of readUsersFile(usersFile).mistakes)
-      yield { at: 'usersFile', text: mistake }
+    for (const error of readUsersFile(usersFile).errors) yield { at: 'usersFile', text: error }
   },
 })
 
@@ -156,7 +166,7 @@ type RuleFields = typeof ruleFields
 type RuleValues = { readonly [Key in keyof RuleFields]: ConfigOf<RuleFields[Key]> }
 
 /** The endpoint and tenant patterns that a rule applies to. */
-export type RuleReach = Pick<RuleValues, 'endpoint' | 'tenant'>
+export type RuleScope = Pick<RuleValues, 'endpoint' | 'tenant'>
 
 export type AccessRule = RuleValues & {
   /**
@@ -166,12 +176,12 @@ export type AccessRule = RuleValues & {
   readonly invalid?: {
     readonly name: string
     readonly reason: string
-    readonly closes: readonly RuleReach[]
+    readonly closes: readonly RuleScope[]
   }
 }
 
 /** Returns the endpoint patterns that a rule applies to. */
-export function reachOf(rule: AccessRule): readonly RuleReach[] {
+export function getRuleScopes(rule: AccessRule): readonly RuleScope[] {
   return rule.invalid?.closes ?? [rule]
 }
 
@@ -182,7 +192,7 @@ export const accessSetting = items(accessRuleSection, {
   called: { noun: 'endpoint', by: 'endpoint' },
   help:
     'Access rules for endpoints. The first rule that matches the endpoint, tenant and path ' +
-      'applies. If none matches, proxy.auth applies.',
+    'applies. If none matches, proxy.auth applies.',
 })
 
 type RuleSettings = Pick<AccessRule, 'endpoint' | 'allow'> & {
@@ -190,20 +200,22 @@ type RuleSettings = Pick<AccessRule, 'endpoint' | 'allow'> & {
 } & { readonly claims?: Readonly<Record<string, readonly string[]>> }
 
 /** Converts a rule to its config file form, omitting empty optional settings. */
-export function ruleSettings(rule: AccessRule): RuleSettings {
-  const entries = childrenOf(accessRuleSection).flatMap(({ key, name }): [string, unknown][] => {
+export function toRuleSettings(rule: AccessRule): RuleSettings {
+  const entries = getChildren(accessRuleSection).flatMap(({ key, name }): [string, unknown][] => {
     const value = rule[key as keyof RuleValues]
     const isSet = typeof value === 'boolean' ? value : value.length > 0
     if (!isSet && key !== 'endpoint' && key !== 'allow') return []
     if (key !== 'claims') return [[name, value]]
-    const claims = conditionsOf(rule.claims).map((claim) => [claim.name, claim.values] as const)
+    const claims = parseClaimConditions(rule.claims).map(
+      (claim) => [claim.name, claim.values] as const,
+    )
     return [[name, Object.fromEntries(claims)]]
   })
   return Object.fromEntries(entries) as RuleSettings
 }
 
 /** Parses a rule's rate limit. Returns undefined if it has none. */
-export function rateOf({
+export function parseRate({
   rate,
 }: Pick<AccessRule, 'rate'>): { requests: number; windowMs: number } | undefined {
   const [, requests, unit = ''] = RATE.exec(rate) ?? []
@@ -211,28 +223,31 @@ export function rateOf({
   return windowMs === undefined ? undefined : { requests: Number(requests), windowMs }
 }
 
-function passedHeaderMistake(name: string): string | undefined {
+function validateForwardHeader(name: string): string | undefined {
   if (!/^[a-z\d][a-z\d-]{0,99}$/i.test(name)) return 'not the name of a header'
-  return NOT_PASSED.test(name) ? `${name} is set by Piko itself` : undefined
+  return RESERVED_HEADERS.test(name) ? `${name} is set by Piko itself` : undefined
 }
 
-function* ruleMistakes(rule: AccessRule): Generator<Diagnostic> {
+function* validateRule(rule: AccessRule): Generator<Diagnostic> {
   const { allow, claims, usersFile, forwardUrl, forwardHeaders, audiences, scopes } = rule
-  const owned = [
+  const methodSettings = [
     ['basic', 'users_file', usersFile !== ''],
     ['forward', 'forward_url', forwardUrl !== ''],
     ['forward', 'forward_headers', forwardHeaders.length > 0],
     ['oauth', 'audiences', audiences.length > 0],
     ['oauth', 'scopes', scopes.length > 0],
   ] as const
-  for (const [way, at, isSet] of owned) {
-    const isAllowed = allow.includes(way)
-    if (isSet && !isAllowed) yield { at, text: `${at} is for ${way}, which is not in allow` }
-    const isNeeded = at === 'users_file' || at === 'forward_url'
-    if (!isSet && isAllowed && isNeeded) yield { at: 'allow', text: `${way} needs ${at}` }
+  for (const [methodName, at, isSet] of methodSettings) {
+    const isAllowed = allow.includes(methodName)
+    if (isSet && !isAllowed) yield { at, text: `${at} is for ${methodName}, which is not in allow` }
+    const isRequired = at === 'users_file' || at === 'forward_url'
+    if (!isSet && isAllowed && isRequired) yield { at: 'allow', text: `${methodName} needs ${at}` }
   }
-  if (forwardHeaders.length > PASSED_MAX) {
-    yield { at: 'forward_headers', text: `forward_headers has more than ${PASSED_MAX} names` }
+  if (forwardHeaders.length > FORWARD_HEADERS_MAX) {
+    yield {
+      at: 'forward_headers',
+      text: `forward_headers has more than ${FORWARD_HEADERS_MAX} names`,
+    }
   }
   if (!allow.includes('public')) return
   if (allow.length > 1) yield { at: 'allow', text: 'public admits everybody: list nothing else' }

@@ -4,9 +4,9 @@ import type { BoundOperation } from './operation.ts'
 export const API_PREFIX = '/api/v1'
 
 /** A matched operation and the path parameters extracted from the request. */
-export interface FoundOperation {
+export interface RouteMatch {
   readonly operation: BoundOperation
-  readonly names: readonly (readonly [name: string, text: string])[]
+  readonly pathParams: readonly (readonly [name: string, text: string])[]
 }
 
 /** Finds operations by method and path. */
@@ -16,7 +16,7 @@ export class ApiRoutes {
   constructor(operations: readonly BoundOperation[]) {
     this.routes = operations.map((operation) => ({
       operation,
-      pattern: patternOf(operation.path),
+      pattern: compilePathPattern(operation.path),
     }))
   }
 
@@ -24,14 +24,14 @@ export class ApiRoutes {
    * Returns the matching operation. If there is none, returns the methods that the path supports,
    * which is an empty list for an unknown path.
    */
-  find(method: string, pathname: string): FoundOperation | { methods: readonly string[] } {
+  find(method: string, pathname: string): RouteMatch | { methods: readonly string[] } {
     const path = pathname.slice(API_PREFIX.length)
     const methods = new Set<string>()
     for (const { operation, pattern } of this.routes) {
       const match = pattern.exec(path)
-      const names = match === null ? undefined : decoded(match.groups ?? {})
-      if (names === undefined) continue
-      if (operation.method === method) return { operation, names }
+      const pathParams = match === null ? undefined : decodePathParams(match.groups ?? {})
+      if (pathParams === undefined) continue
+      if (operation.method === method) return { operation, pathParams }
       methods.add(operation.method)
     }
     return { methods: [...methods] }
@@ -39,12 +39,14 @@ export class ApiRoutes {
 }
 
 /** Compiles a path template such as `/nodes/{id}`. Each placeholder matches one path segment. */
-function patternOf(path: string): RegExp {
+function compilePathPattern(path: string): RegExp {
   return new RegExp(`^${path.replaceAll(/\{(\w+)\}/g, '(?<$1>[^/]+)')}$`)
 }
 
 /** Returns undefined if the percent-encoding is malformed. */
-function decoded(groups: Readonly<Record<string, string>>): [string, string][] | undefined {
+function decodePathParams(
+  groups: Readonly<Record<string, string>>,
+): [string, string][] | undefined {
   try {
     return Object.entries(groups).map(([name, text]) => [name, decodeURIComponent(text)])
   } catch {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { callerError, readParameters } from './api.ts'
+import { authorizeCaller, readParameters } from './api.ts'
 import { type Scope, ApiError } from './operation.ts'
-import { flag, integer, list, optional, text, word } from './schema.ts'
+import { flag, integer, list, optional, text, stringEnum } from './schema.ts'
 
 /** The status of the refusal of a request with these fields; 200 for none. */
 function statusOf(
@@ -10,7 +10,7 @@ function statusOf(
   rules = { isOpen: true, isLoopbackPort: true },
 ): number {
   const rawHeaders = Object.entries(headers).flat()
-  return callerError({ headers, rawHeaders }, scope, rules)?.status ?? 200
+  return authorizeCaller({ headers, rawHeaders }, scope, rules)?.status ?? 200
 }
 
 const LOCAL = { host: 'localhost:8002' }
@@ -25,19 +25,22 @@ test.each([
   [{ ...LOCAL, 'x-forwarded-for': '10.0.0.7' }, 403],
   [{ ...LOCAL, forwarded: 'for=10.0.0.7' }, 403],
   [{ ...LOCAL, via: '1.1 proxy' }, 403],
-])('callerError: without authentication, a write with headers %j gets %i', (headers, status) => {
-  expect(statusOf('write', headers)).toBe(status)
-  expect(statusOf('local', headers)).toBe(status)
-  expect(statusOf('read', headers)).toBe(200)
-})
+])(
+  'authorizeCaller: without authentication, a write with headers %j gets %i',
+  (headers, status) => {
+    expect(statusOf('write', headers)).toBe(status)
+    expect(statusOf('local', headers)).toBe(status)
+    expect(statusOf('read', headers)).toBe(200)
+  },
+)
 
-test('callerError: without authentication, a non-loopback port allows reads but not writes', () => {
+test('authorizeCaller: without authentication, a non-loopback port allows reads but not writes', () => {
   const rules = { isOpen: true, isLoopbackPort: false }
   expect(statusOf('write', LOCAL, rules)).toBe(403)
   expect(statusOf('read', LOCAL, rules)).toBe(200)
 })
 
-test('callerError: with authentication, a remote caller with an accepted token may write', () => {
+test('authorizeCaller: with authentication, a remote caller with an accepted token may write', () => {
   const rules = { isOpen: false, isLoopbackPort: false }
   expect(statusOf('write', { host: 'node-1:8002' }, rules)).toBe(200)
 })
@@ -53,7 +56,7 @@ test.each([
   [{ ...LOCAL, 'sec-fetch-site': 'same-site' }, 403],
   // A proxy with TLS has changed the host.
   [{ ...LOCAL, 'sec-fetch-site': 'same-origin', origin: 'https://piko.example' }, 200],
-])('callerError: a browser request with headers %j gets %i', (headers, status) => {
+])('authorizeCaller: a browser request with headers %j gets %i', (headers, status) => {
   for (const isOpen of [true, false]) {
     expect(statusOf('read', headers, { isOpen, isLoopbackPort: true })).toBe(status)
   }
@@ -63,15 +66,20 @@ test.each([
   [LOCAL, false, /open to other machines.*also on its own machine: set admin\.bind_addr/],
   [{ host: 'node-1:8002' }, true, /another name than localhost: use localhost/],
   [{ ...LOCAL, via: '1.1 proxy' }, true, /came through a proxy/],
-])('callerError: the error for %j explains why the request was denied', (headers, isLoopbackPort, cause) => {
-  const request = { headers, rawHeaders: Object.entries(headers).flat() }
-  expect(callerError(request, 'write', { isOpen: true, isLoopbackPort })?.error).toMatch(cause)
-})
+])(
+  'authorizeCaller: the error for %j explains why the request was denied',
+  (headers, isLoopbackPort, cause) => {
+    const request = { headers, rawHeaders: Object.entries(headers).flat() }
+    expect(authorizeCaller(request, 'write', { isOpen: true, isLoopbackPort })?.error).toMatch(
+      cause,
+    )
+  },
+)
 
 const members = {
   q: optional(text('', { maxLength: 5, pattern: '^[a-z]*$' })),
   limit: integer('', { minimum: 1, maximum: 10, default: 3 }),
-  state: word('', ['online', 'gone', 'all'], 'online'),
+  state: stringEnum('', ['online', 'gone', 'all'], 'online'),
   deep: optional(flag('')),
   ids: optional(list('', text(''))),
 }

@@ -5,14 +5,14 @@ import type { LocalRequest, Reply } from '../../../net/edge/local-request.ts'
 import { ERROR_REPLIES, jsonReply, requestError } from '../../../net/http/local-reply.ts'
 import {
   isLocalRequest,
-  isOfForeignPage,
+  isCrossOriginRequest,
   type OriginRequest,
 } from '../../../net/http/request-origin.ts'
 import { peerAddress } from '../../../net/socket/peer-address.ts'
 import { describeError } from '../../../std/errors.ts'
-import { jsonOf } from '../../../std/shape.ts'
-import { API_PREFIX, ApiRoutes, type FoundOperation } from './api-routes.ts'
-import { EVENT_FIELDS, EventStream } from './event-stream.ts'
+import { tryParseJson } from '../../../std/shape.ts'
+import { API_PREFIX, ApiRoutes, type RouteMatch } from './api-routes.ts'
+import { EVENT_STREAM_HEADERS, EventStream } from './event-stream.ts'
 import {
   ApiError,
   type ApiRequest,
@@ -20,8 +20,8 @@ import {
   type DescribedOperation,
   type Scope,
 } from './operation.ts'
-import { membersJson, type JsonSchema, type Members } from './schema.ts'
-import { valueError } from './value-error.ts'
+import { buildObjectSchema, type JsonSchema, type PropertySchemas } from './schema.ts'
+import { validateValue } from './validate-value.ts'
 
 export interface ApiOptions {
   readonly operations: readonly BoundOperation[]
@@ -37,7 +37,7 @@ const BODY_DEPTH_MAX = 100
 type AuditFields = Readonly<Record<string, string>>
 
 /** An authenticated API request. */
-export interface AdmittedRequest {
+export interface AuthenticatedRequest {
   readonly request: LocalRequest
   readonly url: URL
   readonly identity: Identity
@@ -60,42 +60,43 @@ export class Api {
   }
 
   /** Whether the path belongs to the API. */
-  static owns(pathname: string): boolean {
+  static isApiPath(pathname: string): boolean {
     return pathname === API_PREFIX || pathname.startsWith(`${API_PREFIX}/`)
   }
 
-  async handle(admitted: AdmittedRequest): Promise<Reply> {
-    const { request, url } = admitted
+  async handle(authenticated: AuthenticatedRequest): Promise<Reply> {
+    const { request, url } = authenticated
     const method = request.method === 'HEAD' ? 'GET' : request.method
-    const found = this.routes.find(method, url.pathname)
-    if ('methods' in found) return routeRefusal(`${method} ${url.pathname}`, found.methods)
-    let about: AuditFields = {}
-    const result = await this.perform(found, admitted, (fields) => (about = fields))
-    if (found.operation.scope === 'write') this.audit(found, admitted, { result, about })
+    const match = this.routes.find(method, url.pathname)
+    if ('methods' in match) return routeErrorReply(`${method} ${url.pathname}`, match.methods)
+    let auditFields: AuditFields = {}
+    const result = await this.execute(match, authenticated, (fields) => (auditFields = fields))
+    if (match.operation.scope === 'write')
+      this.audit(match, authenticated, { result, about: auditFields })
     return result instanceof ApiError ? requestError(result.status, result.error) : result
   }
 
-  private async perform(
-    { operation, names }: FoundOperation,
-    { request, url, identity: { grant } }: AdmittedRequest,
-    tellAudit: (about: AuditFields) => void,
+  private async execute(
+    { operation, pathParams }: RouteMatch,
+    { request, url, identity: { grant } }: AuthenticatedRequest,
+    setAuditFields: (auditFields: AuditFields) => void,
   ): Promise<Reply | ApiError> {
-    const refusal = callerError(request, operation.scope, this.options.rules)
-    if (refusal !== undefined) return refusal
-    const params = readParameters(operation.params ?? {}, names, 'the path')
+    const denial = authorizeCaller(request, operation.scope, this.options.rules)
+    if (denial !== undefined) return denial
+    const params = readParameters(operation.params ?? {}, pathParams, 'the path')
     if (params instanceof ApiError) return params
     const query = readParameters(operation.query ?? {}, url.searchParams, 'the query')
     if (query instanceof ApiError) return query
-    const body = await bodyOf(operation, request)
+    const body = await readValidatedBody(operation, request)
     if (body instanceof ApiError) return body
-    tellAudit({ ...targetFields(query), ...operation.auditFields?.(body) })
+    setAuditFields({ ...toTargetLogFields(query), ...operation.auditFields?.(body) })
     const mayWrite =
       (grant === undefined || grant.admin === 'write') &&
-      callerError(request, 'write', this.options.rules) === undefined
-    const asked: ApiRequest = { params, query, body, mayWrite, signal: request.signal }
+      authorizeCaller(request, 'write', this.options.rules) === undefined
+    const apiRequest: ApiRequest = { params, query, body, mayWrite, signal: request.signal }
     try {
-      if (operation.isStream) return eventsOf(operation, asked, request)
-      const result = await operation.respond(asked)
+      if (operation.isStream) return openEventStream(operation, apiRequest, request)
+      const result = await operation.respond(apiRequest)
       return result instanceof ApiError ? result : jsonReply(result)
     } catch (error) {
       this.options.logger.error('api request failed', {
@@ -108,16 +109,16 @@ export class Api {
 
   /** Writes an audit log line with the caller, the action, the client IP and the outcome. */
   private audit(
-    { operation, names }: FoundOperation,
-    { request, identity }: AdmittedRequest,
-    { result, about }: { readonly result: unknown; readonly about: AuditFields },
+    { operation, pathParams }: RouteMatch,
+    { request, identity }: AuthenticatedRequest,
+    { result, about: auditFields }: { readonly result: unknown; readonly about: AuditFields },
   ): void {
     const isRefused = result instanceof ApiError
     this.options.logger.info('admin action', {
       operation: operation.id,
-      ...targetFields(Object.fromEntries(names)),
-      ...about,
-      ...callerFields(identity),
+      ...toTargetLogFields(Object.fromEntries(pathParams)),
+      ...auditFields,
+      ...toCallerLogFields(identity),
       'client-ip': peerAddress(request.socket),
       outcome: isRefused ? 'refused' : 'done',
       ...(isRefused && { status: result.status, reason: result.error }),
@@ -126,36 +127,38 @@ export class Api {
 }
 
 /** Converts an operation's parameters to `target-*` audit log fields. */
-function targetFields(values: Readonly<Record<string, unknown>>): AuditFields {
-  const named = Object.entries(values).filter(([, value]) => value !== undefined && value !== '')
-  return Object.fromEntries(named.map(([name, value]) => [`target-${name}`, String(value)]))
+function toTargetLogFields(values: Readonly<Record<string, unknown>>): AuditFields {
+  const entries = Object.entries(values).filter(([, value]) => value !== undefined && value !== '')
+  return Object.fromEntries(entries.map(([name, value]) => [`target-${name}`, String(value)]))
 }
 
-function eventsOf(
+function openEventStream(
   operation: BoundOperation,
-  asked: ApiRequest,
+  apiRequest: ApiRequest,
   { headers }: LocalRequest,
 ): Reply | ApiError {
   const stream = new PassThrough()
   const close = (): void => void stream.destroy()
-  if (asked.signal.aborted) close()
-  else asked.signal.addEventListener('abort', close)
+  if (apiRequest.signal.aborted) close()
+  else apiRequest.signal.addEventListener('abort', close)
   const events = new EventStream<unknown>(stream, headers['last-event-id'] as string | undefined)
-  return operation.stream(asked, events) ?? { status: 200, fields: EVENT_FIELDS, stream }
+  return (
+    operation.stream(apiRequest, events) ?? { status: 200, headers: EVENT_STREAM_HEADERS, stream }
+  )
 }
 
 /**
  * Reads and validates the request body. Writes always have a JSON body (at least `{}`), and reads
  * have none.
  */
-async function bodyOf(
+async function readValidatedBody(
   { scope, body }: DescribedOperation,
   request: LocalRequest,
 ): Promise<unknown> {
   if (scope !== 'write' && body === undefined) return undefined
   const value = await readJson(request)
   if (value instanceof ApiError || body === undefined) return value
-  const error = valueError(body.json, value, 'the body')
+  const error = validateValue(body.json, value, 'the body')
   return error === undefined ? value : new ApiError(400, error)
 }
 
@@ -173,23 +176,23 @@ async function readJson(request: LocalRequest): Promise<unknown> {
     return new ApiError(413, `the body is longer than ${BODY_BYTES_MAX} bytes`)
   }
   const text = body.toString()
-  const value = text.trim() === '' ? {} : jsonOf(text)
+  const value = text.trim() === '' ? {} : tryParseJson(text)
   if (value === undefined) return new ApiError(400, 'the body is not valid JSON')
-  if (!isDeeper(value, BODY_DEPTH_MAX)) return value
+  if (!exceedsDepth(value, BODY_DEPTH_MAX)) return value
   return new ApiError(400, `the body is nested more than ${BODY_DEPTH_MAX} levels deep`)
 }
 
-function isDeeper(value: unknown, levels: number): boolean {
+function exceedsDepth(value: unknown, levels: number): boolean {
   if (typeof value !== 'object' || value === null) return false
-  return levels === 0 || Object.values(value).some((member) => isDeeper(member, levels - 1))
+  return levels === 0 || Object.values(value).some((child) => exceedsDepth(child, levels - 1))
 }
 
-function routeRefusal(asked: string, methods: readonly string[]): Reply {
-  const known = `GET ${API_PREFIX}/openapi.json lists all operations`
+function routeErrorReply(requestLine: string, methods: readonly string[]): Reply {
+  const hint = `GET ${API_PREFIX}/openapi.json lists all operations`
   if (methods.length === 0)
-    return requestError(404, `no operation ${asked.slice(0, 200)}; ${known}`)
+    return requestError(404, `no operation ${requestLine.slice(0, 200)}; ${hint}`)
   const allow = methods.join(', ')
-  return { ...requestError(405, `this path has ${allow} only; ${known}`), fields: { Allow: allow } }
+  return { ...requestError(405, `this path has ${allow} only; ${hint}`), headers: { Allow: allow } }
 }
 
 interface CallerRules {
@@ -199,13 +202,13 @@ interface CallerRules {
   readonly isLoopbackPort: boolean
 }
 
-const FOREIGN_PAGE =
+const CROSS_SITE_ERROR =
   'pages of other sites may not use the API; a proxy before this port has to keep Host'
 
-const OPEN_PORT =
+const OPEN_PORT_ERROR =
   'the admin port has no admin.auth and is open to other machines, so it refuses this to every ' +
   'caller, also on its own machine: set admin.bind_addr to a loopback address'
-const NOT_DIRECT =
+const INDIRECT_REQUEST_ERROR =
   'without admin.auth this needs a direct request, and this one came through a proxy or by ' +
   'another name than localhost: use localhost or 127.0.0.1 in the URL'
 
@@ -214,20 +217,20 @@ const NOT_DIRECT =
  * token has already been verified. Without authentication, any host that can reach the port is a
  * caller, so operations that expose requests or make changes are restricted to the local machine.
  */
-export function callerError(
+export function authorizeCaller(
   request: OriginRequest,
   scope: Scope,
   { isOpen, isLoopbackPort }: CallerRules,
 ): ApiError | undefined {
-  if (isOfForeignPage(request)) return new ApiError(403, FOREIGN_PAGE)
+  if (isCrossOriginRequest(request)) return new ApiError(403, CROSS_SITE_ERROR)
   if (scope === 'read' || !isOpen || (isLoopbackPort && isLocalRequest(request))) return undefined
-  const need = scope === 'write' ? 'with the claim piko.admin: write' : 'that reads'
-  const cause = isLoopbackPort ? NOT_DIRECT : OPEN_PORT
-  return new ApiError(403, `${cause}, or set admin.auth and send a token ${need}`)
+  const tokenRequirement = scope === 'write' ? 'with the claim piko.admin: write' : 'that reads'
+  const cause = isLoopbackPort ? INDIRECT_REQUEST_ERROR : OPEN_PORT_ERROR
+  return new ApiError(403, `${cause}, or set admin.auth and send a token ${tokenRequirement}`)
 }
 
 /** Returns the audit log fields that identify the caller. */
-function callerFields({ grant, tenantId }: Identity): Readonly<Record<string, string>> {
+function toCallerLogFields({ grant, tenantId }: Identity): Readonly<Record<string, string>> {
   if (grant === undefined) return { caller: 'local' }
   const { subject, tokenId } = grant
   return {
@@ -244,28 +247,28 @@ type Values = Readonly<Record<string, unknown>>
  * comma-separated.
  */
 export function readParameters(
-  members: Members,
-  texts: Iterable<readonly [name: string, text: string]>,
-  at: string,
+  schemas: PropertySchemas,
+  rawParams: Iterable<readonly [name: string, text: string]>,
+  location: string,
 ): Values | ApiError {
   const values: Record<string, unknown> = {}
-  for (const [name, { json }] of Object.entries(members)) {
+  for (const [name, { json }] of Object.entries(schemas)) {
     if (json.default !== undefined) values[name] = json.default
   }
-  for (const [name, text] of texts) {
-    const schema = Object.hasOwn(members, name) ? members[name] : undefined
+  for (const [name, text] of rawParams) {
+    const schema = Object.hasOwn(schemas, name) ? schemas[name] : undefined
     // An unknown parameter is kept as a string and rejected by the validation below.
     Object.defineProperty(values, name, {
-      value: schema === undefined ? text : valueOf(schema.json, text),
+      value: schema === undefined ? text : parseParameter(schema.json, text),
       enumerable: true,
       configurable: true,
     })
   }
-  const error = valueError(membersJson(members), values, at)
+  const error = validateValue(buildObjectSchema(schemas), values, location)
   return error === undefined ? values : new ApiError(400, error)
 }
 
-function valueOf({ type, items = {} }: JsonSchema, text: string): unknown {
+function parseParameter({ type, items = {} }: JsonSchema, text: string): unknown {
   switch (type) {
     case 'integer':
     case 'number':
@@ -274,7 +277,7 @@ function valueOf({ type, items = {} }: JsonSchema, text: string): unknown {
       // A bare `?flag` means true.
       return text === '' || text === 'true' ? true : text === 'false' ? false : text
     case 'array':
-      return text === '' ? [] : text.split(',').map((part) => valueOf(items, part))
+      return text === '' ? [] : text.split(',').map((part) => parseParameter(items, part))
     default:
       return text
   }

@@ -34,7 +34,7 @@ test('EventStream: writes each event with its id, type and JSON data', () => {
   const { response, events } = opened()
   events.send({ data: { a: 'x\ny' } })
   events.send({ id: '7', type: 'node.left', data: 1 })
-  events.mark('8')
+  events.sendLastEventId('8')
   expect(response.text).toBe(
     ':\n\ndata: {"a":"x\\ny"}\n\nid: 7\nevent: node.left\ndata: 1\n\nid: 8\n\n',
   )

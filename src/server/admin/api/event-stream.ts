@@ -1,16 +1,16 @@
 import type { Writable } from 'node:stream'
 
 /** Proxies and browsers may treat a connection that is idle for longer as dead. */
-const HEARTBEAT_MS = 15_000
+const HEARTBEAT_INTERVAL_MS = 15_000
 
 /** Maximum number of bytes buffered for a slow client. */
-const WAITING_BYTES_MAX = 1024 * 1024
+const BUFFERED_BYTES_MAX = 1024 * 1024
 
 /** How long a client that is disconnected for being slow gets to read the buffered events. */
-const LAST_WORDS_MS = 5_000
+const CLOSE_TIMEOUT_MS = 5_000
 
 /** Response headers for an event stream. */
-export const EVENT_FIELDS = {
+export const EVENT_STREAM_HEADERS = {
   'content-type': 'text/event-stream',
   'cache-control': 'no-store',
   // Otherwise nginx holds events back until its buffer is full.
@@ -40,7 +40,7 @@ export class EventStream<Data> {
   constructor(body: Writable, lastEventId: string | undefined) {
     this.body = body
     this.lastEventId = lastEventId
-    this.heartbeat = setInterval(() => this.write(':\n\n'), HEARTBEAT_MS)
+    this.heartbeat = setInterval(() => this.write(':\n\n'), HEARTBEAT_INTERVAL_MS)
     body.once('close', () => this.stop())
     // Send a comment right away, because some clients and proxies wait for the first body bytes.
     body.write(':\n\n')
@@ -55,7 +55,7 @@ export class EventStream<Data> {
   /**
    * Sets the id that the client sends as `Last-Event-ID` on reconnect, without sending an event.
    */
-  mark(id: string): void {
+  sendLastEventId(id: string): void {
     this.write(`id: ${id}\n\n`)
   }
 
@@ -84,11 +84,11 @@ export class EventStream<Data> {
   private write(text: string): void {
     if (!this.isOpen) return
     this.body.write(text)
-    if (this.body.writableLength <= WAITING_BYTES_MAX) return
+    if (this.body.writableLength <= BUFFERED_BYTES_MAX) return
     this.stop()
     const reason = { error: 'the client reads too slowly; connect again to go on' }
     this.body.end(`event: slow\ndata: ${JSON.stringify(reason)}\n\n`)
-    setTimeout(() => this.body.destroy(), LAST_WORDS_MS).unref()
+    setTimeout(() => this.body.destroy(), CLOSE_TIMEOUT_MS).unref()
   }
 
   private stop(): void {

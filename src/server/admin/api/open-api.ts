@@ -1,18 +1,18 @@
 import { API_PREFIX } from './api-routes.ts'
 import type { Scope, DescribedOperation } from './operation.ts'
-import { object, text, type JsonSchema, type Members } from './schema.ts'
+import { object, text, type JsonSchema, type PropertySchemas } from './schema.ts'
 
 type Json = Readonly<Record<string, unknown>>
 
-const SCOPES: Readonly<Record<Scope, string>> = {
+const SCOPE_DESCRIPTIONS: Readonly<Record<Scope, string>> = {
   read: 'Requires a token with read access if `admin.auth` is configured.',
   local:
     'Requires a token with read access. If `admin.auth` is not configured, only clients on ' +
-      "the node's machine may call it, and `admin.bind_addr` must be a loopback address.",
+    "the node's machine may call it, and `admin.bind_addr` must be a loopback address.",
   write:
     'Requires a token with the claim `piko.admin: write`, and is recorded in the audit log. ' +
-      "If `admin.auth` is not configured, only clients on the node's machine may call it, and " +
-      '`admin.bind_addr` must be a loopback address.',
+    "If `admin.auth` is not configured, only clients on the node's machine may call it, and " +
+    '`admin.bind_addr` must be a loopback address.',
 }
 
 const errorSchema = object('Error', 'Describes why a request was rejected.', {
@@ -20,14 +20,14 @@ const errorSchema = object('Error', 'Describes why a request was rejected.', {
 })
 
 /** Builds the OpenAPI 3.1 document for the operations. */
-export function openApiDocument(operations: readonly DescribedOperation[]): Json {
+export function buildOpenApiDocument(operations: readonly DescribedOperation[]): Json {
   const components = new Components()
   const paths: Record<string, Record<string, Json>> = {}
   for (const operation of operations) {
     const path = (paths[operation.path] ??= {})
-    path[operation.method.toLowerCase()] = operationJson(operation, components)
+    path[operation.method.toLowerCase()] = buildOperation(operation, components)
   }
-  const errors = { 'application/json': { schema: components.refer(errorSchema.json) } }
+  const errors = { 'application/json': { schema: components.toReference(errorSchema.json) } }
   return {
     openapi: '3.1.0',
     info: {
@@ -35,7 +35,7 @@ export function openApiDocument(operations: readonly DescribedOperation[]): Json
       version: 'v1',
       description:
         'The Piko admin API. Any node answers for the whole cluster. New properties may be ' +
-          'added to responses, but existing properties keep their meaning.',
+        'added to responses, but existing properties keep their meaning.',
       license: { name: 'MIT', identifier: 'MIT' },
     },
     servers: [
@@ -54,39 +54,44 @@ export function openApiDocument(operations: readonly DescribedOperation[]): Json
   }
 }
 
-function operationJson(operation: DescribedOperation, components: Components): Json {
+function buildOperation(operation: DescribedOperation, components: Components): Json {
   const { id, scope, summary, description, params = {}, query = {}, body, response } = operation
   const type = operation.isStream ? 'text/event-stream' : 'application/json'
-  const about = operation.isStream
+  const responseDescription = operation.isStream
     ? 'Server-sent events. The data of each event is JSON matching this schema.'
     : (response.json.description ?? summary)
   return {
     operationId: id,
     summary,
-    description: [description, SCOPES[scope]].filter((part) => part !== undefined).join('\n\n'),
-    parameters: [...parametersJson(params, 'path'), ...parametersJson(query, 'query')],
+    description: [description, SCOPE_DESCRIPTIONS[scope]]
+      .filter((part) => part !== undefined)
+      .join('\n\n'),
+    parameters: [...buildParameters(params, 'path'), ...buildParameters(query, 'query')],
     ...((body !== undefined || scope === 'write') && {
       requestBody: {
         required: true,
         content: {
-          'application/json': { schema: components.refer(body?.json ?? { type: 'object' }) },
+          'application/json': { schema: components.toReference(body?.json ?? { type: 'object' }) },
         },
       },
     }),
     responses: {
-      200: { description: about, content: { [type]: { schema: components.refer(response.json) } } },
+      200: {
+        description: responseDescription,
+        content: { [type]: { schema: components.toReference(response.json) } },
+      },
       default: { $ref: '#/components/responses/Error' },
     },
   }
 }
 
-function parametersJson(members: Members, place: 'path' | 'query'): Json[] {
-  return Object.entries(members).map(([name, { json, isOptional }]) => {
+function buildParameters(schemas: PropertySchemas, location: 'path' | 'query'): Json[] {
+  return Object.entries(schemas).map(([name, { json, isOptional }]) => {
     const { description, ...schema } = json
-    const isRequired = place === 'path' || (isOptional !== true && json.default === undefined)
+    const isRequired = location === 'path' || (isOptional !== true && json.default === undefined)
     return {
       name,
-      in: place,
+      in: location,
       description,
       required: isRequired,
       schema,
@@ -103,23 +108,23 @@ class Components {
   readonly schemas: Record<string, Json> = {}
 
   /** Returns the schema with every titled subschema replaced by a `$ref`. */
-  refer(schema: JsonSchema): Json {
+  toReference(schema: JsonSchema): Json {
     const { title, additionalProperties, ...rest } = schema
     const { items, properties } = rest
-    const whole = {
+    const converted = {
       ...rest,
-      ...(items !== undefined && { items: this.refer(items) }),
+      ...(items !== undefined && { items: this.toReference(items) }),
       ...(typeof additionalProperties === 'object' && {
-        additionalProperties: this.refer(additionalProperties),
+        additionalProperties: this.toReference(additionalProperties),
       }),
       ...(properties !== undefined && {
         properties: Object.fromEntries(
-          Object.entries(properties).map(([name, member]) => [name, this.refer(member)]),
+          Object.entries(properties).map(([name, property]) => [name, this.toReference(property)]),
         ),
       }),
     }
-    if (title === undefined) return whole
-    this.schemas[title] = whole
+    if (title === undefined) return converted
+    this.schemas[title] = converted
     return { $ref: `#/components/schemas/${title}` }
   }
 }

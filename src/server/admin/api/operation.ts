@@ -3,7 +3,7 @@ import type { ClusterTable } from '../../../cluster/cluster-table.ts'
 import { NodeCallError } from '../../rpc/node-calls.ts'
 import { type RecordErrorCode, RecordError } from '../../records/record-set.ts'
 import type { EventStream } from './event-stream.ts'
-import type { Input, Inputs, Members, MembersOf, Schema } from './schema.ts'
+import type { Input, Inputs, PropertySchemas, InferProperties, Schema } from './schema.ts'
 
 /**
  * The permission that an operation requires.
@@ -17,12 +17,12 @@ export type Scope = 'read' | 'local' | 'write'
 
 /** A request whose input has been validated against the operation's schemas. */
 export interface ApiRequest<
-  Params extends Members = Members,
-  Query extends Members = Members,
+  Params extends PropertySchemas = PropertySchemas,
+  Query extends PropertySchemas = PropertySchemas,
   Body = unknown,
 > {
-  readonly params: MembersOf<Params>
-  readonly query: MembersOf<Query>
+  readonly params: InferProperties<Params>
+  readonly query: InferProperties<Query>
   readonly body: Body
   /** Whether the caller may also use operations with the `write` scope. */
   readonly mayWrite: boolean
@@ -42,7 +42,11 @@ export class ApiError {
 }
 
 /** The metadata of an operation, used for routing and for the OpenAPI document. */
-export interface OperationFacts<Params extends Members, Query extends Members, Body> {
+export interface OperationMetadata<
+  Params extends PropertySchemas,
+  Query extends PropertySchemas,
+  Body,
+> {
   /** The unique `operationId`, which is also the method name in the generated client. */
   readonly id: string
   readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
@@ -62,46 +66,50 @@ export interface OperationFacts<Params extends Members, Query extends Members, B
   auditFields?(body: Body): Readonly<Record<string, string>>
 }
 
-interface Responding<
-  Source,
-  Params extends Members,
-  Query extends Members,
+interface JsonOperationDefinition<
+  Context,
+  Params extends PropertySchemas,
+  Query extends PropertySchemas,
   Body,
   Result,
-> extends OperationFacts<Params, Query, Body> {
+> extends OperationMetadata<Params, Query, Body> {
   readonly response: Schema<Result>
   readonly respond: (
-    source: Source,
+    context: Context,
     request: ApiRequest<Params, Query, Body>,
   ) => Result | ApiError | Promise<Result | ApiError>
 }
 
-interface Streaming<
-  Source,
-  Params extends Members,
-  Query extends Members,
+interface StreamOperationDefinition<
+  Context,
+  Params extends PropertySchemas,
+  Query extends PropertySchemas,
   Event,
-> extends OperationFacts<Params, Query, undefined> {
+> extends OperationMetadata<Params, Query, undefined> {
   /** Schema of each event's data. */
   readonly event: Schema<Event>
   /** Sends events until the stream closes. */
   readonly stream: (
-    source: Source,
+    context: Context,
     request: ApiRequest<Params, Query, undefined>,
     events: EventStream<Event>,
   ) => ApiError | undefined
 }
 
 /** An operation as described in the OpenAPI document. */
-export interface DescribedOperation extends OperationFacts<Members, Members, unknown> {
+export interface DescribedOperation extends OperationMetadata<
+  PropertySchemas,
+  PropertySchemas,
+  unknown
+> {
   readonly response: Schema
   /** Whether the response is a stream of server-sent events. */
   readonly isStream: boolean
 }
 
 /** An API operation. `Context` is the set of node services that the operation depends on. */
-export interface Operation<in Source> extends DescribedOperation {
-  readonly bind: (source: Source) => BoundOperation
+export interface Operation<in Context> extends DescribedOperation {
+  readonly bind: (context: Context) => BoundOperation
 }
 
 /** An operation bound to the services of a running node. */
@@ -111,19 +119,23 @@ export interface BoundOperation extends DescribedOperation {
 }
 
 /** Defines an operation that responds with a single JSON document. */
-export function operation<Source, Result, Params extends Members, Query extends Members, Body>(
-  facts: Responding<Source, Params, Query, Body, Result>,
-): Operation<Source> {
-  const described = { ...facts, isStream: false }
+export function operation<
+  Context,
+  Result,
+  Params extends PropertySchemas,
+  Query extends PropertySchemas,
+  Body,
+>(definition: JsonOperationDefinition<Context, Params, Query, Body, Result>): Operation<Context> {
+  const described = { ...definition, isStream: false }
   return {
     ...described,
-    bind: (source) => ({
+    bind: (context) => ({
       ...described,
       respond: async (request) => {
         try {
-          return await facts.respond(source, request as ApiRequest<Params, Query, Body>)
+          return await definition.respond(context, request as ApiRequest<Params, Query, Body>)
         } catch (error) {
-          return refusalOf(error)
+          return toApiError(error)
         }
       },
       stream: () => undefined,
@@ -132,22 +144,25 @@ export function operation<Source, Result, Params extends Members, Query extends 
 }
 
 /** Defines an operation that streams events (text/event-stream) until the client disconnects. */
-export function eventOperation<Source, Event, Params extends Members, Query extends Members>(
-  facts: Streaming<Source, Params, Query, Event>,
-): Operation<Source> {
-  const described = { ...facts, response: facts.event, isStream: true }
+export function eventOperation<
+  Context,
+  Event,
+  Params extends PropertySchemas,
+  Query extends PropertySchemas,
+>(definition: StreamOperationDefinition<Context, Params, Query, Event>): Operation<Context> {
+  const described = { ...definition, response: definition.event, isStream: true }
   return {
     ...described,
-    bind: (source) => ({
+    bind: (context) => ({
       ...described,
       respond: () => undefined,
       stream: (request, events) =>
-        facts.stream(source, request as ApiRequest<Params, Query, undefined>, events),
+        definition.stream(context, request as ApiRequest<Params, Query, undefined>, events),
     }),
   }
 }
 
-const RECORD_STATUS = {
+const RECORD_ERROR_STATUS = {
   'invalid-key': 400,
   'invalid-value': 400,
   'too-large': 413,
@@ -160,8 +175,9 @@ const RECORD_STATUS = {
 } as const satisfies Record<RecordErrorCode, number>
 
 /** Converts a failed record write or RPC to an ApiError. Rethrows any other error. */
-function refusalOf(error: unknown): ApiError {
-  if (error instanceof RecordError) return new ApiError(RECORD_STATUS[error.code], error.message)
+function toApiError(error: unknown): ApiError {
+  if (error instanceof RecordError)
+    return new ApiError(RECORD_ERROR_STATUS[error.code], error.message)
   if (!(error instanceof NodeCallError)) throw error
   // `failed` means that the remote node responded with an error.
   return new ApiError(error.code === 'failed' ? 409 : 502, error.message)
@@ -171,14 +187,17 @@ function refusalOf(error: unknown): ApiError {
  * Returns an error if a reachable peer lacks `feature`. Guards writes that older nodes would
  * misinterpret.
  */
-export function olderNodeError(
+export function checkPeersSupport(
   table: ClusterTable,
   feature: NodeFeature,
-  what: string,
+  featureLabel: string,
 ): ApiError | undefined {
   for (const { id, status, features } of table.nodes()) {
     if (id === table.localNode.id || status !== 'reachable' || features.has(feature)) continue
-    return new ApiError(409, `the node ${id} is too old for ${what}: upgrade all nodes first`)
+    return new ApiError(
+      409,
+      `the node ${id} is too old for ${featureLabel}: upgrade all nodes first`,
+    )
   }
   return undefined
 }

@@ -49,18 +49,18 @@ export interface Optional<out Value> extends Schema<Value> {
   readonly isOptional: true
 }
 
-export type ValueOf<Of extends Schema> = Of extends Schema<infer Value> ? Value : never
+export type InferValue<Type extends Schema> = Type extends Schema<infer Value> ? Value : never
 
-export type Members = Readonly<Record<string, Schema>>
+export type PropertySchemas = Readonly<Record<string, Schema>>
 
-type OptionalNames<Of extends Members> = {
-  [Name in keyof Of]: Of[Name] extends Optional<unknown> ? Name : never
-}[keyof Of]
+type OptionalKeys<Schemas extends PropertySchemas> = {
+  [Name in keyof Schemas]: Schemas[Name] extends Optional<unknown> ? Name : never
+}[keyof Schemas]
 
 /** The TypeScript type of an object with the given property schemas. */
-export type MembersOf<Of extends Members> = {
-  readonly [Name in Exclude<keyof Of, OptionalNames<Of>>]: ValueOf<Of[Name]>
-} & { readonly [Name in OptionalNames<Of>]?: ValueOf<Of[Name]> | undefined }
+export type InferProperties<Schemas extends PropertySchemas> = {
+  readonly [Name in Exclude<keyof Schemas, OptionalKeys<Schemas>>]: InferValue<Schemas[Name]>
+} & { readonly [Name in OptionalKeys<Schemas>]?: InferValue<Schemas[Name]> | undefined }
 
 type Bounds = Pick<JsonSchema, 'minimum' | 'maximum' | 'default'>
 
@@ -80,7 +80,7 @@ export function time(description: string): Input<string> {
 const DATE_MAX_MS = 8.64e15
 
 /** Formats Unix time in ms as the value for a `time` schema. */
-export function timeText(timeMs: number): string {
+export function formatTimestamp(timeMs: number): string {
   return new Date(Math.max(-DATE_MAX_MS, Math.min(timeMs, DATE_MAX_MS))).toISOString()
 }
 
@@ -97,13 +97,13 @@ export function flag(description: string): Input<boolean> {
 }
 
 /** Schema for a string enum. */
-export function word<const Words extends readonly string[]>(
+export function stringEnum<const Values extends readonly string[]>(
   description: string,
-  words: Words,
-  initial?: Words[number],
-): Input<Words[number]> {
-  const initialOf = initial === undefined ? {} : { default: initial }
-  return { isInput: true, json: { type: 'string', description, enum: words, ...initialOf } }
+  values: Values,
+  defaultValue?: Values[number],
+): Input<Values[number]> {
+  const defaults = defaultValue === undefined ? {} : { default: defaultValue }
+  return { isInput: true, json: { type: 'string', description, enum: values, ...defaults } }
 }
 
 export function list<Item>(description: string, item: Schema<Item>): Schema<readonly Item[]> {
@@ -111,7 +111,7 @@ export function list<Item>(description: string, item: Schema<Item>): Schema<read
 }
 
 /** Schema for a map with arbitrary keys, such as labels. */
-export function table<Value>(
+export function dictionary<Value>(
   description: string,
   value: Schema<Value>,
 ): Schema<Readonly<Record<string, Value>>> {
@@ -119,19 +119,19 @@ export function table<Value>(
 }
 
 /** Schema for an object with fixed properties. `title` is its name in the OpenAPI document. */
-export function object<Of extends Members>(
+export function object<Schemas extends PropertySchemas>(
   title: string,
   description: string,
-  members: Of,
-): Of extends Inputs ? Input<MembersOf<Of>> : Schema<MembersOf<Of>> {
-  const json = { ...(title !== '' && { title }), ...membersJson(members), description }
-  const isInput = Object.values(members).every((member) => 'isInput' in member)
-  return { json, ...(isInput && { isInput }) } as Input<MembersOf<Of>> as never
+  properties: Schemas,
+): Schemas extends Inputs ? Input<InferProperties<Schemas>> : Schema<InferProperties<Schemas>> {
+  const json = { ...(title !== '' && { title }), ...buildObjectSchema(properties), description }
+  const isInput = Object.values(properties).every((property) => 'isInput' in property)
+  return { json, ...(isInput && { isInput }) } as Input<InferProperties<Schemas>> as never
 }
 
 /** Builds an untitled object schema, as used for parameters. */
-export function membersJson(members: Members): JsonSchema {
-  const entries = Object.entries(members)
+export function buildObjectSchema(properties: PropertySchemas): JsonSchema {
+  const entries = Object.entries(properties)
   const required = entries.filter(([, { isOptional }]) => isOptional !== true)
   return {
     type: 'object',
@@ -141,7 +141,7 @@ export function membersJson(members: Members): JsonSchema {
   }
 }
 
-export function optional<Of extends Schema>(schema: Of): Of & { readonly isOptional: true } {
+export function optional<Type extends Schema>(schema: Type): Type & { readonly isOptional: true } {
   return { ...schema, isOptional: true }
 }
 
@@ -151,7 +151,7 @@ export function optional<Of extends Schema>(schema: Of): Of & { readonly isOptio
  * a write.
  */
 export function nonEmpty<Value>({ json }: Schema<Value>): Input<Value> {
-  return { isInput: true, json: withMinimum(json) }
+  return { isInput: true, json: requireNonEmpty(json) }
 }
 
 /**
@@ -162,10 +162,10 @@ export function mayBeEmpty<Value>({ json }: Schema<Value>): Input<Value> {
   return { isInput: true, json }
 }
 
-function withMinimum(json: JsonSchema): JsonSchema {
+function requireNonEmpty(json: JsonSchema): JsonSchema {
   const { type, items, additionalProperties: value } = json
   if (type === 'string') return { ...json, minLength: 1 }
-  if (items !== undefined) return { ...json, items: withMinimum(items), minItems: 1 }
+  if (items !== undefined) return { ...json, items: requireNonEmpty(items), minItems: 1 }
   if (typeof value !== 'object') return json
-  return { ...json, additionalProperties: withMinimum(value), minProperties: 1 }
+  return { ...json, additionalProperties: requireNonEmpty(value), minProperties: 1 }
 }

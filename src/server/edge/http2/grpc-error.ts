@@ -1,4 +1,4 @@
-import type { Fields } from '../../../http/fields.ts'
+import type { RawHeaders } from '../../../http/headers.ts'
 import type { LocalReply } from '../../../net/http/local-reply.ts'
 
 /** Maps the HTTP statuses of Piko's error replies to gRPC status codes. */
@@ -19,18 +19,18 @@ const UNKNOWN = 2
  * Builds the headers of a gRPC "Trailers-Only" error response: a single head with status 200 that
  * also serves as the trailers.
  */
-export function grpcErrorFields(reply: LocalReply): Fields {
-  return ['content-type', 'application/grpc', ...grpcStatusFields(reply)]
+export function buildGrpcErrorHeaders(reply: LocalReply): RawHeaders {
+  return ['content-type', 'application/grpc', ...buildGrpcStatusTrailers(reply)]
 }
 
 /** Builds the trailers that report an error after the response has started. */
-export function grpcStatusFields({ status, error }: LocalReply): Fields {
+export function buildGrpcStatusTrailers({ status, error }: LocalReply): RawHeaders {
   const grpcStatus = String(GRPC_STATUSES.get(status) ?? UNKNOWN)
-  return ['grpc-status', grpcStatus, 'grpc-message', percentEncoded(error)]
+  return ['grpc-status', grpcStatus, 'grpc-message', percentEncode(error)]
 }
 
 /** Percent-encodes `%` and everything except printable ASCII. */
-function percentEncoded(text: string): string {
+function percentEncode(text: string): string {
   return Array.from(Buffer.from(text), (byte) =>
     byte >= 0x20 && byte < 0x7f && byte !== 0x25
       ? String.fromCharCode(byte)

@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { GrpcMessages, HELD_MESSAGE_BYTES_MAX } from './grpc-response-writer.ts'
+import { GrpcMessageBuffer, BUFFERED_MESSAGE_BYTES_MAX } from './grpc-response-writer.ts'
 
-const LONGEST = HELD_MESSAGE_BYTES_MAX - 5
+const LONGEST = BUFFERED_MESSAGE_BYTES_MAX - 5
 
 function message(length: number): Buffer {
   const bytes = Buffer.alloc(5 + length, length)
@@ -22,7 +22,7 @@ const sizes = fc.array(
 function passing(messages: readonly Buffer[], count: number): number {
   let start = 0
   for (const { length } of messages) {
-    const isLong = length > HELD_MESSAGE_BYTES_MAX && count >= start + 5
+    const isLong = length > BUFFERED_MESSAGE_BYTES_MAX && count >= start + 5
     if (start + length > count) return isLong ? count : start
     start += length
   }
@@ -35,7 +35,7 @@ test('forwards complete messages immediately, and partial messages only if they 
       const messages = messageLengths.map(message)
       const body = Buffer.concat(messages)
       const passed: Uint8Array[] = []
-      const filter = new GrpcMessages((bytes) => passed.push(bytes))
+      const filter = new GrpcMessageBuffer((bytes) => passed.push(bytes))
       let at = 0
       for (const size of pieceSizes) {
         const piece = body.subarray(at, at + size)
@@ -51,7 +51,7 @@ test('forwards complete messages immediately, and partial messages only if they 
 
 test('streams a body that is not gRPC-framed without buffering', () => {
   let passed = ''
-  const filter = new GrpcMessages((bytes) => (passed += String(Buffer.from(bytes))))
+  const filter = new GrpcMessageBuffer((bytes) => (passed += String(Buffer.from(bytes))))
   for (const piece of ['hel', 'lo', '\0', '\0']) filter.push(Buffer.from(piece))
   expect(passed).toBe('hello\0\0')
 })

@@ -1,10 +1,10 @@
-import type { Fields } from '../../../http/fields.ts'
+import type { RawHeaders } from '../../../http/headers.ts'
 import { isGrpc } from '../../../http/grpc.ts'
 import type { BodyFraming } from '../../../http1/body/body-framing.ts'
 import type { ResponseHead } from '../../../http2/message.ts'
 import type { SentResponse } from '../../../net/edge/client-request.ts'
 import type { LocalReply } from '../../../net/http/local-reply.ts'
-import { grpcErrorFields, grpcStatusFields } from './grpc-error.ts'
+import { buildGrpcErrorHeaders, buildGrpcStatusTrailers } from './grpc-error.ts'
 import { Http2ResponseWriter } from './http2-response-writer.ts'
 
 /**
@@ -14,7 +14,7 @@ import { Http2ResponseWriter } from './http2-response-writer.ts'
  */
 export class GrpcResponseWriter extends Http2ResponseWriter {
   /** Set once the head is sent, if the service responded with gRPC. */
-  private messages: GrpcMessages | undefined
+  private messages: GrpcMessageBuffer | undefined
   /**
    * Bytes promised by Content-Length that have not been sent yet. Trailers can be sent only when
    * this is 0.
@@ -24,9 +24,9 @@ export class GrpcResponseWriter extends Http2ResponseWriter {
 
   override head(head: ResponseHead, framing?: BodyFraming): void {
     super.head(head)
-    if (framing === undefined || head.status !== 200 || !isGrpc(head.fields)) return
+    if (framing === undefined || head.status !== 200 || !isGrpc(head.headers)) return
     if (framing.kind === 'length') this.missingBytes = framing.bytes
-    this.messages = new GrpcMessages((bytes) => {
+    this.messages = new GrpcMessageBuffer((bytes) => {
       this.missingBytes -= bytes.length
       this.hasRoom = super.data(bytes)
     })
@@ -38,7 +38,7 @@ export class GrpcResponseWriter extends Http2ResponseWriter {
     return this.hasRoom
   }
 
-  override end(trailers: Readonly<Fields>): void {
+  override end(trailers: Readonly<RawHeaders>): void {
     this.messages?.flush()
     super.end(trailers)
   }
@@ -46,16 +46,17 @@ export class GrpcResponseWriter extends Http2ResponseWriter {
   override sendReply(reply: LocalReply): SentResponse {
     const { status, resetCode } = reply
     if (resetCode !== undefined) return this.sendReset(status, resetCode)
-    const fields = grpcErrorFields(reply)
-    super.head({ status: 200, fields })
+    const headers = buildGrpcErrorHeaders(reply)
+    super.head({ status: 200, headers })
     super.end([])
-    return { status, fields, byteCount: 0 }
+    return { status, headers, byteCount: 0 }
   }
 
-  override abort(why?: LocalReply): void {
-    const mayTrail = this.messages !== undefined && this.missingBytes <= 0
-    if (!mayTrail || why === undefined || why.resetCode !== undefined) super.abort(why)
-    else super.end(grpcStatusFields(why))
+  override abort(reason?: LocalReply): void {
+    const canSendTrailers = this.messages !== undefined && this.missingBytes <= 0
+    if (!canSendTrailers || reason === undefined || reason.resetCode !== undefined)
+      super.abort(reason)
+    else super.end(buildGrpcStatusTrailers(reason))
   }
 
   override drained(): void {
@@ -68,7 +69,7 @@ export class GrpcResponseWriter extends Http2ResponseWriter {
 const PREFIX_BYTES = 5
 
 /** The largest message that is buffered until it is complete. */
-export const HELD_MESSAGE_BYTES_MAX = 64 * 1024
+export const BUFFERED_MESSAGE_BYTES_MAX = 64 * 1024
 
 /**
  * Forwards a gRPC response body in whole messages, so that a status can follow if the upstream
@@ -76,40 +77,40 @@ export const HELD_MESSAGE_BYTES_MAX = 64 * 1024
  * cannot use a partial message, so buffering adds no latency. Large messages are streamed without
  * buffering.
  */
-export class GrpcMessages {
-  private readonly pass: (bytes: Uint8Array) => void
+export class GrpcMessageBuffer {
+  private readonly forward: (bytes: Uint8Array) => void
   /**
    * A buffer sized for the prefix or, once that is complete, for the whole message. Undefined
    * between messages.
    */
-  private held: Buffer | undefined
-  private heldBytes = 0
+  private buffer: Buffer | undefined
+  private bufferedBytes = 0
   /**
    * The remaining bytes of a large message that is being streamed. Infinite if the body is not
    * gRPC-framed.
    */
-  private passingBytes = 0
+  private passthroughBytes = 0
 
-  constructor(pass: (bytes: Uint8Array) => void) {
-    this.pass = pass
+  constructor(forward: (bytes: Uint8Array) => void) {
+    this.forward = forward
   }
 
   push(bytes: Uint8Array): void {
     let start = 0
-    while (this.held !== undefined && start < bytes.length)
-      start = this.fill(this.held, bytes, start)
+    while (this.buffer !== undefined && start < bytes.length)
+      start = this.fill(this.buffer, bytes, start)
     if (start === bytes.length) return
-    let end = start + this.passingBytes
+    let end = start + this.passthroughBytes
     while (end + PREFIX_BYTES <= bytes.length) {
-      const size = sizeAt(bytes, end)
-      if (end + size > bytes.length && size <= HELD_MESSAGE_BYTES_MAX) break
+      const size = readMessageSize(bytes, end)
+      if (end + size > bytes.length && size <= BUFFERED_MESSAGE_BYTES_MAX) break
       end += size
     }
-    this.passingBytes = Math.max(0, end - bytes.length)
+    this.passthroughBytes = Math.max(0, end - bytes.length)
     if (end > start)
-      this.pass(start === 0 && end >= bytes.length ? bytes : bytes.subarray(start, end))
+      this.forward(start === 0 && end >= bytes.length ? bytes : bytes.subarray(start, end))
     if (end >= bytes.length) return
-    this.held = Buffer.allocUnsafe(PREFIX_BYTES)
+    this.buffer = Buffer.allocUnsafe(PREFIX_BYTES)
     this.push(bytes.subarray(end))
   }
 
@@ -118,24 +119,24 @@ export class GrpcMessages {
    * service sent it.
    */
   flush(): void {
-    const { held, heldBytes } = this
-    this.held = undefined
-    this.heldBytes = 0
-    if (held !== undefined) this.pass(held.subarray(0, heldBytes))
+    const { buffer, bufferedBytes } = this
+    this.buffer = undefined
+    this.bufferedBytes = 0
+    if (buffer !== undefined) this.forward(buffer.subarray(0, bufferedBytes))
   }
 
   /** Copies bytes into the buffer and returns the index after the last byte consumed. */
-  private fill(held: Buffer, bytes: Uint8Array, start: number): number {
-    const end = Math.min(bytes.length, start + held.length - this.heldBytes)
-    held.set(bytes.subarray(start, end), this.heldBytes)
-    this.heldBytes += end - start
-    if (this.heldBytes < held.length) return end
-    const size = sizeAt(held, 0)
-    if (size > held.length && size <= HELD_MESSAGE_BYTES_MAX) {
-      this.held = Buffer.allocUnsafe(size)
-      this.held.set(held)
+  private fill(buffer: Buffer, bytes: Uint8Array, start: number): number {
+    const end = Math.min(bytes.length, start + buffer.length - this.bufferedBytes)
+    buffer.set(bytes.subarray(start, end), this.bufferedBytes)
+    this.bufferedBytes += end - start
+    if (this.bufferedBytes < buffer.length) return end
+    const size = readMessageSize(buffer, 0)
+    if (size > buffer.length && size <= BUFFERED_MESSAGE_BYTES_MAX) {
+      this.buffer = Buffer.allocUnsafe(size)
+      this.buffer.set(buffer)
     } else {
-      this.passingBytes = size - held.length
+      this.passthroughBytes = size - buffer.length
       this.flush()
     }
     return end
@@ -146,9 +147,9 @@ export class GrpcMessages {
  * Returns the size of the message at `offset`, including its prefix, or Infinity if the prefix is
  * invalid.
  */
-function sizeAt(bytes: Uint8Array, at: number): number {
-  if ((bytes[at] as number) > 1) return Infinity
+function readMessageSize(bytes: Uint8Array, offset: number): number {
+  if ((bytes[offset] as number) > 1) return Infinity
   let length = 0
-  for (let i = 1; i < PREFIX_BYTES; i++) length = 256 * length + (bytes[at + i] as number)
+  for (let i = 1; i < PREFIX_BYTES; i++) length = 256 * length + (bytes[offset + i] as number)
   return PREFIX_BYTES + length
 }

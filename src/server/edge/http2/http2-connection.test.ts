@@ -8,13 +8,13 @@ import {
   readFrame,
 } from '../../../../test/support/http2-frames.ts'
 import { http2Head } from '../../../../test/support/refused-http2-requests.ts'
-import type { Fields } from '../../../http/fields.ts'
+import type { RawHeaders } from '../../../http/headers.ts'
 import { HeaderDecoder } from '../../../http2/hpack/header-decoder.ts'
 import { BufferBudget } from '../../../mux/buffer-budget.ts'
 import type { ClientRequest } from '../../../net/edge/client-request.ts'
 import { ERROR_REPLIES } from '../../../net/http/local-reply.ts'
-import { TurnShare } from '../../../net/loop/turn-share.ts'
-import { TurnFlush } from '../../../net/loop/turn-flush.ts'
+import { LoopQuota } from '../../../net/loop/loop-quota.ts'
+import { BatchFlusher } from '../../../net/loop/batch-flusher.ts'
 import { Http2Connection } from './http2-connection.ts'
 import type { Http2Limits } from './http2-limits.ts'
 
@@ -24,11 +24,11 @@ const LIMITS = {
   maxConcurrentStreams: 250,
   maxResets: 500,
   headBytesMax: 4_096,
-  fieldsMax: 10,
-  headMs: 10_000,
-  idleMs: 300_000,
-  writeMs: 300_000,
-  takesWebSockets: false,
+  headersMax: 10,
+  headTimeoutMs: 10_000,
+  idleTimeoutMs: 300_000,
+  writeTimeoutMs: 300_000,
+  allowsWebSockets: false,
   windowBytesMax: 16 * MIB,
 }
 const NO_LIMITS = { listBytesMax: Infinity, fieldsMax: Infinity }
@@ -49,8 +49,8 @@ function described(bytes: Buffer, decoder: HeaderDecoder): string[] {
     const { type, flags, id, payload } = read.frame
     const end = (flags & 1) === 0 ? '' : ' END'
     if (type === FrameType.headers) {
-      const { fields } = decoder.decode(payload, NO_LIMITS) as { fields: Fields }
-      texts.push(`HEADERS ${id} ${fields.join(' ').replace(/ date .* GMT/, ' date')}${end}`)
+      const { fields: headers } = decoder.decode(payload, NO_LIMITS) as { fields: RawHeaders }
+      texts.push(`HEADERS ${id} ${headers.join(' ').replace(/ date .* GMT/, ' date')}${end}`)
     } else if (type === FrameType.data) texts.push(`DATA ${id} ${payload.length}${end}`)
     else if (type === FrameType.reset) texts.push(`RST ${id} ${payload.readUInt32BE()}`)
     else if (type === FrameType.goAway) texts.push(`GOAWAY ${payload.readUInt32BE()}`)
@@ -76,8 +76,8 @@ function connected(limits: Partial<Http2Limits> = {}, opening = [PREFACE, frames
     socket.asSocket,
     { ...LIMITS, budget, ...limits },
     {
-      turn: new TurnFlush(),
-      clients: { shareOf: () => new TurnShare(), isExempt: () => false, isProxy: () => false },
+      turn: new BatchFlusher(),
+      clients: { shareOf: () => new LoopQuota(), isExempt: () => false, isProxy: () => false },
       handler: {
         request: (request) => {
           requests.push(request)
@@ -87,10 +87,10 @@ function connected(limits: Partial<Http2Limits> = {}, opening = [PREFACE, frames
           })
         },
         refused: (_socket, { detail }) => void heard.push(`refused: ${detail}`),
-        late: () => heard.push('late'),
+        headTimedOut: () => heard.push('late'),
         flooded: () => void heard.push('flooded'),
         stalled: () => void heard.push('stalled'),
-        heldTooMuch: () => void heard.push('held too much'),
+        bufferLimitExceeded: () => void heard.push('held too much'),
       },
     },
   )
@@ -116,8 +116,8 @@ function connected(limits: Partial<Http2Limits> = {}, opening = [PREFACE, frames
   return { socket, connection, budget, requests, heard, send, sent, pass, last }
 }
 
-function respond({ response }: ClientRequest, ...fields: Fields): ClientRequest['response'] {
-  response.head({ minorVersion: 1, status: 200, reason: 'OK', fields }, { kind: 'none' })
+function respond({ response }: ClientRequest, ...headers: RawHeaders): ClientRequest['response'] {
+  response.head({ minorVersion: 1, status: 200, reason: 'OK', headers }, { kind: 'none' })
   return response
 }
 
@@ -167,7 +167,7 @@ test('Http2Connection: an error reply to HEAD has no body and stops the upload',
 test('Http2Connection: joins split Cookie headers and counts them as one header', async () => {
   const { send, last } = connected()
   await send(get(1, ...Array.from({ length: 20 }, (): Http2Field => ['cookie', 'a=b'])))
-  expect(last().head.fields.slice(4)).toEqual(['cookie', Array(20).fill('a=b').join('; ')])
+  expect(last().head.headers.slice(4)).toEqual(['cookie', Array(20).fill('a=b').join('; ')])
 })
 
 test('Http2Connection: an oversized head gets a 431, even on the first request', async () => {
@@ -212,11 +212,14 @@ test.each([
   ['resets', 501, (id: number) => [get(id), reset(id)]],
   ['streams', 2_251, (id: number) => [get(id)]],
   ['PINGs', 10_001, () => [frames.ping()]],
-])('Http2Connection: a flood of %s closes the connection before any request is dispatched', async (_name, count, one) => {
-  const { socket, requests, heard, send } = connected()
-  await send(...idsFrom(1, count).flatMap(one))
-  expect([requests, heard, socket.destroyed]).toEqual([[], ['flooded'], true])
-})
+])(
+  'Http2Connection: a flood of %s closes the connection before any request is dispatched',
+  async (_name, count, one) => {
+    const { socket, requests, heard, send } = connected()
+    await send(...idsFrom(1, count).flatMap(one))
+    expect([requests, heard, socket.destroyed]).toEqual([[], ['flooded'], true])
+  },
+)
 
 test('Http2Connection: spreads a large read over several event-loop iterations without losing frames', async () => {
   const { socket, send, sent } = connected()
@@ -242,7 +245,7 @@ test('Http2Connection: closes an idle connection after the idle timeout', async 
   await pass(100_000)
   respond(last()).end([])
   await sent()
-  await pass(LIMITS.idleMs - 1_000)
+  await pass(LIMITS.idleTimeoutMs - 1_000)
   expect(await sent()).toEqual([])
   await pass(6_000)
   expect(await sent()).toEqual([`GOAWAY ${LAST_ID}`, 'PING', 'GOAWAY 1'])
@@ -256,7 +259,7 @@ test.each([
 ])('Http2Connection: times out while waiting for %s', async (_name, opening) => {
   const { socket, heard, pass } = connected({}, opening)
   await settled()
-  await pass(LIMITS.headMs - 1_000)
+  await pass(LIMITS.headTimeoutMs - 1_000)
   expect(heard).toEqual([])
   await pass(2_000)
   expect([heard, socket.hasEnded]).toEqual([['late'], true])
@@ -265,7 +268,7 @@ test.each([
 test('Http2Connection: the write timeout resets only the stream that is blocked by flow control', async () => {
   const { socket, connection, budget, heard, send, sent, pass, last } = connected()
   await send(get(1))
-  connection.configure({ ...LIMITS, budget, writeMs: 5_000 })
+  connection.configure({ ...LIMITS, budget, writeTimeoutMs: 5_000 })
   expect(respond(last()).data(Buffer.alloc(100 * KIB))).toBe(false)
   await sent()
   await pass(5_000)
@@ -279,7 +282,7 @@ test('Http2Connection: buffers little for a client that does not read, then clos
   await send(get(1))
   socket.stopReading()
   expect(respond(last()).data(Buffer.alloc(4 * MIB))).toBe(false)
-  await pass(LIMITS.writeMs - 1_000)
+  await pass(LIMITS.writeTimeoutMs - 1_000)
   expect(socket.writableLength).toBeLessThan(256 * KIB)
   await pass(1_000)
   expect([heard, socket.destroyed]).toEqual([['stalled', 'ended: write timeout', 'done'], true])
@@ -290,7 +293,7 @@ test('Http2Connection: destroys a closing connection whose final bytes are never
   await settled()
   socket.stopReading()
   await send(frames.goAway(0, 0))
-  await pass(LIMITS.writeMs)
+  await pass(LIMITS.writeTimeoutMs)
   expect(socket.destroyed).toBe(true)
 })
 

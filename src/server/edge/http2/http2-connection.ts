@@ -1,24 +1,24 @@
 import type { Socket } from 'node:net'
-import { fieldValue, type Fields } from '../../../http/fields.ts'
+import { headerValue, type RawHeaders } from '../../../http/headers.ts'
 import { isGrpc } from '../../../http/grpc.ts'
-import type { Cause } from '../../../http2/cause.ts'
+import type { CloseCause } from '../../../http2/close-cause.ts'
 import { ErrorCode, NO_BYTES } from '../../../http2/frame/frame.ts'
 import type { Malformed, RequestHead } from '../../../http2/message.ts'
 import { ServerConnection, type ServerHost } from '../../../http2/server-connection.ts'
 import type { Stream } from '../../../http2/stream/stream.ts'
-import { CENSUS_MS } from '../../../mux/buffer-budget.ts'
+import { THROTTLE_CACHE_MS } from '../../../mux/buffer-budget.ts'
 import type { ClientRequest } from '../../../net/edge/client-request.ts'
 import { violationResponse } from '../../../net/edge/violation-response.ts'
 import { badRequest, renderReply } from '../../../net/http/local-reply.ts'
 import type { Ticking } from '../../../net/loop/coarse-timer.ts'
-import type { Flushable, TurnFlush } from '../../../net/loop/turn-flush.ts'
-import type { TurnShare } from '../../../net/loop/turn-share.ts'
-import { closeGently } from '../../../net/socket/close-gently.ts'
+import type { Flushable, BatchFlusher } from '../../../net/loop/batch-flusher.ts'
+import type { LoopQuota } from '../../../net/loop/loop-quota.ts'
+import { closeGracefully } from '../../../net/socket/close-gracefully.ts'
 import { peerAddress } from '../../../net/socket/peer-address.ts'
 import { SocketOutput } from '../../../net/socket/socket-output.ts'
 import { clientNetwork } from '../../../std/client-network.ts'
-import { grpcErrorFields } from './grpc-error.ts'
-import { coreConfig, type Http2Limits } from './http2-limits.ts'
+import { buildGrpcErrorHeaders } from './grpc-error.ts'
+import { buildConnectionConfig, type Http2Limits } from './http2-limits.ts'
 import { Http2Request, type RequestConnection } from './http2-request.ts'
 import { withDate } from './http2-response-writer.ts'
 
@@ -26,21 +26,21 @@ export interface Http2ConnectionHandler {
   /** Called when a request head has arrived. The body may still be in transit. */
   request(request: ClientRequest): void
   /** Called when a client error closes the connection, or a request that was not dispatched yet. */
-  refused(socket: Socket, cause: Pick<Cause, 'kind' | 'detail'>): void
+  refused(socket: Socket, cause: Pick<CloseCause, 'kind' | 'detail'>): void
   /** Called when a head, or the first SETTINGS frame, does not arrive within `headTimeoutMs`. */
-  late(socket: Socket): unknown
+  headTimedOut(socket: Socket): unknown
   /** Called when the client sends far more frames or stream resets than a normal client would. */
   flooded(socket: Socket): void
   /** Called when a client has not read any of its response for `writeTimeoutMs`. */
   stalled(): void
   /** Called when an upload is reset or paused because too much data is buffered. */
-  heldTooMuch(socket: Socket): void
+  bufferLimitExceeded(socket: Socket): void
 }
 
 export interface Http2ConnectionOptions {
-  readonly turn: TurnFlush
+  readonly turn: BatchFlusher
   readonly clients: {
-    readonly shareOf: (socket: Socket) => TurnShare
+    readonly shareOf: (socket: Socket) => LoopQuota
     /** Whether the address is exempt from per-client limits, because many clients may share it. */
     readonly isExempt: (address: string) => boolean
     /** Whether the address is in `proxy.trusted_proxies`. */
@@ -59,9 +59,9 @@ const REQUESTS_PER_TURN_MAX = 32
 const FRAMES_PER_TURN_MAX = 256
 
 /** The idle time before TCP keep-alive probes start. */
-const PROBE_MS = 60_000
+const TCP_KEEP_ALIVE_MS = 60_000
 
-const STALLED: Cause = {
+const STALLED: CloseCause = {
   kind: 'stalled',
   code: ErrorCode.cancel,
   detail: 'the peer is not reading',
@@ -79,26 +79,26 @@ const STALLED: Cause = {
  */
 export class Http2Connection implements ServerHost, RequestConnection, Flushable, Ticking {
   readonly socket: Socket
-  private readonly turn: TurnFlush
+  private readonly turn: BatchFlusher
   private readonly handler: Http2ConnectionHandler
   private readonly output: SocketOutput
   private readonly core: ServerConnection
-  private readonly share: TurnShare
+  private readonly share: LoopQuota
   /**
    * The buffer budget key for uploads. They are accounted separately from responses, because a
    * client whose socket is paused cannot send window updates for its responses.
    */
-  private readonly uploader: string
+  private readonly uploadBudgetKey: string
   private readonly isExempt: boolean
   private limits: Http2Limits
   /** True while the connection waits for event-loop time or for buffer memory. */
-  private isHeldUp = false
+  private isThrottled = false
   /** The unprocessed remainder of a large read. The socket is paused until it is consumed. */
   private unread: Uint8Array = NO_BYTES
-  private waiting: Http2Request[] = []
+  private queuedRequests: Http2Request[] = []
   /** Buffered responses and closed requests to flush at the end of this event-loop iteration. */
-  private due: Flushable[] = []
-  private isDue = false
+  private pendingFlushes: Flushable[] = []
+  private isFlushScheduled = false
   /**
    * Starts at 1, as for HTTP/1.1. Each completed exchange adds one, and each reset subtracts one.
    */
@@ -110,25 +110,27 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
    * The stream whose head is incomplete, and since when. Stream 0 stands for the first SETTINGS
    * frame.
    */
-  private awaited: { readonly id: number; readonly sinceMs: number } | undefined
+  private pendingHead: { readonly id: number; readonly sinceMs: number } | undefined
 
   constructor(socket: Socket, limits: Http2Limits, options: Http2ConnectionOptions) {
     const { turn, clients, handler } = options
     const address = peerAddress(socket)
     this.share = clients.shareOf(socket)
-    this.uploader = `uploads of ${clientNetwork(address)}`
+    this.uploadBudgetKey = `uploads of ${clientNetwork(address)}`
     this.isExempt = clients.isExempt(address)
     this.socket = socket
     this.limits = limits
     this.turn = turn
     this.handler = handler
-    this.output = new SocketOutput(socket, { congested: (is) => this.core.setCongested(is) })
-    const config = coreConfig(() => this.limits, clients.isProxy(address))
+    this.output = new SocketOutput(socket, {
+      congested: (isCongested) => this.core.setCongested(isCongested),
+    })
+    const config = buildConnectionConfig(() => this.limits, clients.isProxy(address))
     this.core = new ServerConnection(config, this, this.idleSinceMs)
-    this.awaited = { id: 0, sinceMs: this.idleSinceMs }
-    socket.setKeepAlive(true, PROBE_MS)
-    socket.on('data', (bytes: Buffer) => this.received(bytes)).resume()
-    socket.once('close', () => this.core.lost())
+    this.pendingHead = { id: 0, sinceMs: this.idleSinceMs }
+    socket.setKeepAlive(true, TCP_KEEP_ALIVE_MS)
+    socket.on('data', (bytes: Buffer) => this.onData(bytes)).resume()
+    socket.once('close', () => this.core.onTransportClosed())
   }
 
   get requestCount(): number {
@@ -151,7 +153,7 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
 
   /** Stops accepting requests, and closes once the in-flight ones have completed. */
   close(): void {
-    this.core.stopTaking()
+    this.core.stopAccepting()
   }
 
   destroy(): void {
@@ -160,33 +162,38 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
 
   tick(nowMs: number): void {
     const { core } = this
-    const { idleMs, writeMs } = this.limits
-    if (writeMs > 0 && this.output.stalledMs(nowMs) >= writeMs) return this.stalled()
+    const { idleTimeoutMs, writeTimeoutMs } = this.limits
+    if (writeTimeoutMs > 0 && this.output.stalledMs(nowMs) >= writeTimeoutMs)
+      return this.closeStalled()
     if (core.isClosed) return
     core.tick(nowMs)
-    if (this.isHeadLate(nowMs)) {
-      this.handler.late(this.socket)
+    if (this.hasHeadTimedOut(nowMs)) {
+      this.handler.headTimedOut(this.socket)
       core.fail({ kind: 'local', code: ErrorCode.none, detail: 'a head did not arrive in time' })
-    } else if (core.streamCount === 0 && idleMs > 0 && nowMs - this.idleSinceMs >= idleMs) {
+    } else if (
+      core.streamCount === 0 &&
+      idleTimeoutMs > 0 &&
+      nowMs - this.idleSinceMs >= idleTimeoutMs
+    ) {
       core.goAway(nowMs)
     }
   }
 
   flushTurn(): void {
-    if (this.isBehind) this.work(true)
+    if (this.hasBacklog) this.processBacklog(true)
     // The loop also visits entries that are added while it runs.
-    for (const flushable of this.due) flushable.flushTurn()
-    this.due = []
-    this.isDue = false
+    for (const flushable of this.pendingFlushes) flushable.flushTurn()
+    this.pendingFlushes = []
+    this.isFlushScheduled = false
     this.output.flush()
-    if (this.isBehind && !this.isHeldUp) this.flushSoon()
+    if (this.hasBacklog && !this.isThrottled) this.scheduleFlush()
   }
 
   // Called by ServerConnection.
 
   write(bytes: Uint8Array): void {
     this.output.add(bytes)
-    this.flushSoon()
+    this.scheduleFlush()
   }
 
   clockMs(): number {
@@ -194,47 +201,48 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
   }
 
   request(stream: Stream, head: RequestHead, hasBody: boolean): void {
-    const { fieldsMax } = this.limits
-    stream.client = this.uploader
-    this.waiting.push(new Http2Request(this, stream, { head, hasBody, fieldsMax }))
-    this.served()
+    const { headersMax } = this.limits
+    stream.client = this.uploadBudgetKey
+    this.queuedRequests.push(new Http2Request(this, stream, { head, hasBody, headersMax }))
+    this.markServed()
   }
 
   headTooLarge(stream: Stream): void {
     const response = violationResponse('head-too-large')
     this.handler.refused(this.socket, { kind: 'head-too-large', detail: response.error })
     // The method is unknown, and a response to HEAD must have no body.
-    stream.respond({ status: response.status, fields: withDate([]) }, true)
-    this.served()
+    stream.respond({ status: response.status, headers: withDate([]) }, true)
+    this.markServed()
   }
 
-  malformed(stream: Stream, { rule, text }: Malformed, list: Readonly<Fields>): void {
+  malformed(stream: Stream, { rule, text }: Malformed, headerList: Readonly<RawHeaders>): void {
     this.handler.refused(this.socket, { kind: 'malformed', detail: rule })
     const refusal = badRequest(text)
-    if (isGrpc(list)) return stream.respond({ status: 200, fields: grpcErrorFields(refusal) }, true)
-    const { fields, body } = renderReply(refusal)
-    const isHead = fieldValue(list, ':method') === 'HEAD'
-    stream.respond({ status: refusal.status, fields: withDate(fields) }, isHead)
+    if (isGrpc(headerList))
+      return stream.respond({ status: 200, headers: buildGrpcErrorHeaders(refusal) }, true)
+    const { headers, body } = renderReply(refusal)
+    const isHead = headerValue(headerList, ':method') === 'HEAD'
+    stream.respond({ status: refusal.status, headers: withDate(headers) }, isHead)
     if (!isHead) stream.end([], body)
   }
 
-  closed(cause: Cause | undefined): void {
+  closed(cause: CloseCause | undefined): void {
     const { socket, handler } = this
     this.output.flush()
     if (cause?.kind === 'flood') handler.flooded(socket)
-    else if (cause !== undefined && isFault(cause)) handler.refused(socket, cause)
+    else if (cause !== undefined && isClientError(cause)) handler.refused(socket, cause)
     if (cause?.kind === 'flood' || cause?.kind === 'stalled') socket.destroy()
-    else if (!socket.destroyed) closeGently(socket)
+    else if (!socket.destroyed) closeGracefully(socket)
   }
 
   // Called by Http2Request.
 
-  later(flushable: Flushable): void {
-    this.due.push(flushable)
-    this.flushSoon()
+  flushLater(flushable: Flushable): void {
+    this.pendingFlushes.push(flushable)
+    this.scheduleFlush()
   }
 
-  ended(cause: Cause | undefined, wasPassed: boolean): void {
+  ended(cause: CloseCause | undefined, wasDispatched: boolean): void {
     const { handler, socket, requestsPerTurn } = this
     if (this.core.streamCount === 0) this.idleSinceMs = performance.now()
     if (cause === undefined) {
@@ -242,31 +250,31 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
       return
     }
     this.requestsPerTurn = Math.max(requestsPerTurn - 1, 1)
-    if (cause.isOfConnection === true) return
+    if (cause.isConnectionLevel === true) return
     if (cause.kind === 'stalled') handler.stalled()
-    else if (cause.kind === 'held-too-much') handler.heldTooMuch(socket)
-    else if (!wasPassed && isFault(cause)) handler.refused(socket, cause)
+    else if (cause.kind === 'held-too-much') handler.bufferLimitExceeded(socket)
+    else if (!wasDispatched && isClientError(cause)) handler.refused(socket, cause)
   }
 
-  private received(bytes: Buffer): void {
-    const wasBehind = this.isBehind
+  private onData(bytes: Buffer): void {
+    const hadBacklog = this.hasBacklog
     this.unread = bytes
-    this.work(!wasBehind)
-    if (this.isBehind && !this.isHeldUp) this.flushSoon()
+    this.processBacklog(!hadBacklog)
+    if (this.hasBacklog && !this.isThrottled) this.scheduleFlush()
   }
 
   /**
    * Processes a batch of frames and, if `mayDispatch` is set, dispatches queued requests. Does
    * neither while the client is throttled.
    */
-  private work(mayPass: boolean): void {
+  private processBacklog(mayDispatch: boolean): void {
     const { share, socket } = this
     const hadUnread = this.unread.length > 0
-    if (!this.isHeldUp && !this.holdUp()) {
+    if (!this.isThrottled && !this.throttleIfNeeded()) {
       const sinceMs = performance.now()
       if (hadUnread) this.unread = this.core.receive(this.unread, sinceMs, FRAMES_PER_TURN_MAX)
-      if (mayPass) this.passWaiting(sinceMs + share.turnMs)
-      share.worked(sinceMs)
+      if (mayDispatch) this.dispatchQueued(sinceMs + share.quotaMs)
+      share.charge(sinceMs)
     }
     if (this.unread.length > 0) socket.pause()
     else if (hadUnread && socket.isPaused()) socket.resume()
@@ -276,76 +284,81 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
    * Throttles the client if it is over its event-loop or memory budget. If this returns true,
    * `unthrottle` is called later.
    */
-  private holdUp(): boolean {
-    if (this.share.isSpent) this.share.wait(this.goOn)
-    else if (this.isCrowding) {
-      this.handler.heldTooMuch(this.socket)
-      setTimeout(this.goOn, CENSUS_MS).unref()
+  private throttleIfNeeded(): boolean {
+    if (this.share.isExhausted) this.share.wait(this.unthrottle)
+    else if (this.isOverUploadBudget) {
+      this.handler.bufferLimitExceeded(this.socket)
+      setTimeout(this.unthrottle, THROTTLE_CACHE_MS).unref()
     } else return false
-    this.isHeldUp = true
+    this.isThrottled = true
     return true
   }
 
   /** Whether the client's buffered uploads must drain to their services before more is read. */
-  private get isCrowding(): boolean {
-    if (this.isExempt || this.core.heldBytes === 0 || this.waiting.length > 0) return false
-    return this.limits.budget.isCrowding(this.uploader)
+  private get isOverUploadBudget(): boolean {
+    if (this.isExempt || this.core.heldBytes === 0 || this.queuedRequests.length > 0) return false
+    return this.limits.budget.isThrottled(this.uploadBudgetKey)
   }
 
-  private readonly goOn = (): void => {
-    this.isHeldUp = false
-    this.work(true)
-    if (this.isBehind && !this.isHeldUp) this.flushSoon()
+  private readonly unthrottle = (): void => {
+    this.isThrottled = false
+    this.processBacklog(true)
+    if (this.hasBacklog && !this.isThrottled) this.scheduleFlush()
   }
 
-  private get isBehind(): boolean {
-    return this.unread.length > 0 || this.waiting.length > 0
+  private get hasBacklog(): boolean {
+    return this.unread.length > 0 || this.queuedRequests.length > 0
   }
 
-  private passWaiting(untilMs: number): void {
-    if (this.waiting.length === 0 || this.unread.length > 0) return
-    this.waiting = this.waiting.filter(({ isOver }) => !isOver)
+  private dispatchQueued(deadlineMs: number): void {
+    if (this.queuedRequests.length === 0 || this.unread.length > 0) return
+    this.queuedRequests = this.queuedRequests.filter(({ isClosed }) => !isClosed)
     for (let count = this.requestsPerTurn; count > 0; count--) {
-      const request = this.waiting.shift()
+      const request = this.queuedRequests.shift()
       if (request === undefined) return
-      if (request.isOver) continue
-      request.wasPassed = true
+      if (request.isClosed) continue
+      request.wasDispatched = true
       this.handler.request(request)
-      if (this.waiting.length > 0 && performance.now() >= untilMs) return
+      if (this.queuedRequests.length > 0 && performance.now() >= deadlineMs) return
     }
   }
 
-  private served(): void {
+  private markServed(): void {
     if (this.hasServed) return
     this.hasServed = true
     if (this.isLeaving) this.leave()
   }
 
-  private isHeadLate(nowMs: number): boolean {
-    const { headMs } = this.limits
+  private hasHeadTimedOut(nowMs: number): boolean {
+    const { headTimeoutMs } = this.limits
     const id = this.core.peerSettings === undefined ? 0 : this.core.incompleteHeadId
-    if (id !== this.awaited?.id) this.awaited = id === undefined ? id : { id, sinceMs: nowMs }
-    return headMs > 0 && this.awaited !== undefined && nowMs - this.awaited.sinceMs >= headMs
+    if (id !== this.pendingHead?.id)
+      this.pendingHead = id === undefined ? id : { id, sinceMs: nowMs }
+    return (
+      headTimeoutMs > 0 &&
+      this.pendingHead !== undefined &&
+      nowMs - this.pendingHead.sinceMs >= headTimeoutMs
+    )
   }
 
   /**
    * Closes the whole connection, since a client that reads nothing would never receive a stream
    * reset.
    */
-  private stalled(): void {
+  private closeStalled(): void {
     this.handler.stalled()
     this.core.fail(STALLED)
     this.destroy()
   }
 
-  private flushSoon(): void {
-    if (this.isDue) return
-    this.isDue = true
+  private scheduleFlush(): void {
+    if (this.isFlushScheduled) return
+    this.isFlushScheduled = true
     this.turn.add(this)
   }
 }
 
 /** Whether the cause is a protocol violation by the client. */
-function isFault({ kind }: Cause): boolean {
+function isClientError({ kind }: CloseCause): boolean {
   return kind === 'protocol' || kind === 'malformed' || kind === 'head-too-large'
 }

@@ -5,7 +5,7 @@ import type { Http2ConnectionOptions } from './http2-connection.ts'
 import type { Http2Limits } from './http2-limits.ts'
 
 /** How long a draining node still accepts requests that clients sent before they saw the GOAWAY. */
-const NOTICE_MS = 500
+const GOAWAY_GRACE_MS = 500
 
 /** The proxy port's open HTTP/2 connections. */
 export class Http2Connections implements Ticking {
@@ -59,7 +59,7 @@ export class Http2Connections implements Ticking {
     const close = (): void => {
       for (const connection of this.connections) connection.close()
     }
-    setTimeout(close, NOTICE_MS).unref()
+    setTimeout(close, GOAWAY_GRACE_MS).unref()
   }
 
   destroy(): void {

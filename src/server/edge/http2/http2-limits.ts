@@ -16,29 +16,32 @@ export interface Http2Limits extends UploadMemory {
   /** The number of streams that a client may reset per second. */
   readonly maxResets: number
   readonly headBytesMax: number
-  readonly fieldsMax: number
+  readonly headersMax: number
   /** The timeout for receiving a head, or the first SETTINGS frame. */
-  readonly headMs: number
+  readonly headTimeoutMs: number
   /** How long a connection may stay open without a request. */
-  readonly idleMs: number
+  readonly idleTimeoutMs: number
   /** How long a client may go without reading while response data is pending. */
-  readonly writeMs: number
+  readonly writeTimeoutMs: number
   /** Whether a stream may carry a WebSocket. */
-  readonly takesWebSockets: boolean
+  readonly allowsWebSockets: boolean
 }
 
 /**
  * Builds the configuration for a new connection. Only the write timeout follows later changes to
  * the limits.
  */
-export function coreConfig(current: () => Http2Limits, isShared: boolean): ConnectionConfig {
-  const limits = current()
+export function buildConnectionConfig(
+  getLimits: () => Http2Limits,
+  isShared: boolean,
+): ConnectionConfig {
+  const limits = getLimits()
   const { windowBytes, heldBytesMax, goAwayGraceMs } = DEFAULT_CONNECTION_CONFIG
   return {
     streamsMax: limits.maxConcurrentStreams,
     headBytesMax: limits.headBytesMax,
     // Headers are counted after cookies have been joined. Until then, only the byte limit applies.
-    fieldsMax: Number.POSITIVE_INFINITY,
+    headersMax: Number.POSITIVE_INFINITY,
     windowBytes,
     windowBytesMax: limits.windowBytesMax,
     // Leave room for every stream's initial window in addition to the windows that have grown.
@@ -46,9 +49,9 @@ export function coreConfig(current: () => Http2Limits, isShared: boolean): Conne
     budget: limits.budget,
     isShared,
     resetsMax: limits.maxResets,
-    takesExtendedConnect: limits.takesWebSockets,
+    allowsExtendedConnect: limits.allowsWebSockets,
     get writeStallTimeoutMs() {
-      return current().writeMs
+      return getLimits().writeTimeoutMs
     },
     goAwayGraceMs,
   }

@@ -1,9 +1,13 @@
 import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
-import { fieldValue, type Fields, withoutField } from '../../../http/fields.ts'
+import { headerValue, type RawHeaders, withoutHeader } from '../../../http/headers.ts'
 import { isGrpc } from '../../../http/grpc.ts'
 import type { BodyHandler } from '../../../http1/body/body-decoder.ts'
-import { type Cause, type CauseKind, passedCode } from '../../../http2/cause.ts'
+import {
+  type CloseCause,
+  type CloseCauseKind,
+  toForwardedResetCode,
+} from '../../../http2/close-cause.ts'
 import { ErrorCode } from '../../../http2/frame/frame.ts'
 import type { RequestHead } from '../../../http2/message.ts'
 import type { Stream } from '../../../http2/stream/stream.ts'
@@ -21,7 +25,7 @@ import {
   requestError,
   type LocalReply,
 } from '../../../net/http/local-reply.ts'
-import type { Flushable } from '../../../net/loop/turn-flush.ts'
+import type { Flushable } from '../../../net/loop/batch-flusher.ts'
 import { GrpcResponseWriter } from './grpc-response-writer.ts'
 import { Http2ResponseWriter } from './http2-response-writer.ts'
 
@@ -32,19 +36,19 @@ export interface RequestConnection {
    * Schedules a flush at the end of the event-loop iteration, before the connection writes to its
    * socket.
    */
-  later(flushable: Flushable): void
+  flushLater(flushable: Flushable): void
   /** Called when a request's stream has closed. */
-  ended(cause: Cause | undefined, wasPassed: boolean): void
+  ended(cause: CloseCause | undefined, wasDispatched: boolean): void
 }
 
-interface Received {
+interface ReceivedRequest {
   readonly head: RequestHead
   readonly hasBody: boolean
-  readonly fieldsMax: number
+  readonly headersMax: number
 }
 
 /** The reply to log for each reason the node may reset a stream. It is never sent to the client. */
-const ENDINGS = {
+const RESET_REPLIES = {
   'peer-reset': undefined,
   'peer-go-away': undefined,
   lost: undefined,
@@ -55,31 +59,31 @@ const ENDINGS = {
   'held-too-much': requestError(503, 'too many buffered bytes'),
   stalled: { ...requestError(408, 'write timeout'), cause: 'client_timeout' },
   local: ERROR_REPLIES.requestTimeout,
-} as const satisfies Record<CauseKind, LocalReply | undefined>
+} as const satisfies Record<CloseCauseKind, LocalReply | undefined>
 
 /** A request on an HTTP/2 stream. */
 export class Http2Request implements ClientRequest, Flushable {
   private readonly connection: RequestConnection
   private readonly stream: Stream
-  private readonly fieldsMax: number
+  private readonly headersMax: number
   private inFlight: InFlight | undefined
-  private ending: LocalReply | undefined
+  private resetReply: LocalReply | undefined
   readonly head: ReceivedHead
   readonly body: Http2RequestBody
   readonly response: Http2ResponseWriter
   /** Whether the connection has dispatched the request for routing. */
-  wasPassed = false
+  wasDispatched = false
   /** Whether the request's stream has closed. */
-  isOver = false
+  isClosed = false
 
-  constructor(connection: RequestConnection, stream: Stream, received: Received) {
-    const { head, hasBody, fieldsMax } = received
+  constructor(connection: RequestConnection, stream: Stream, received: ReceivedRequest) {
+    const { head, hasBody, headersMax } = received
     this.connection = connection
     this.stream = stream
-    this.fieldsMax = fieldsMax
+    this.headersMax = headersMax
     this.head = readHttp2Head(head, hasBody)
     this.body = new Http2RequestBody(stream, hasBody)
-    const Writer = isGrpc(head.fields) ? GrpcResponseWriter : Http2ResponseWriter
+    const Writer = isGrpc(head.headers) ? GrpcResponseWriter : Http2ResponseWriter
     this.response = new Writer(stream, {
       turn: connection,
       isHead: head.method === 'HEAD',
@@ -98,7 +102,7 @@ export class Http2Request implements ClientRequest, Flushable {
   }
 
   get expectation(): Expectation {
-    const expected = fieldValue(this.head.fields, 'expect')
+    const expected = headerValue(this.head.headers, 'expect')
     if (expected === undefined) return 'none'
     return expected.toLowerCase() === '100-continue' ? 'continue' : 'unknown'
   }
@@ -106,7 +110,7 @@ export class Http2Request implements ClientRequest, Flushable {
   begin(inFlight: InFlight): void {
     this.inFlight = inFlight
     // The stream may already have closed, in which case the close must be reported again.
-    if (this.isOver) this.connection.later(this)
+    if (this.isClosed) this.connection.flushLater(this)
   }
 
   replyAndClose(reply: LocalReply): void {
@@ -119,14 +123,14 @@ export class Http2Request implements ClientRequest, Flushable {
    * caused it.
    */
   flushTurn(): void {
-    if (this.ending !== undefined) this.inFlight?.reply(this.ending)
+    if (this.resetReply !== undefined) this.inFlight?.reply(this.resetReply)
     const { cause } = this.stream
-    this.inFlight?.clientDone(cause && passedCode(cause))
+    this.inFlight?.clientDone(cause && toForwardedResetCode(cause))
     this.response.closed()
   }
 
-  private end(trailers: Readonly<Fields>): void {
-    if (trailers.length <= 2 * this.fieldsMax) return this.body.end(trailers)
+  private end(trailers: Readonly<RawHeaders>): void {
+    if (trailers.length <= 2 * this.headersMax) return this.body.end(trailers)
     const code = ErrorCode.cancel
     this.stream.reset(code)
     this.closed({ kind: 'head-too-large', code, detail: 'too many trailers' })
@@ -137,15 +141,15 @@ export class Http2Request implements ClientRequest, Flushable {
     this.closed(undefined)
   }
 
-  private closed(cause: Cause | undefined): void {
-    if (this.isOver) return
-    this.isOver = true
+  private closed(cause: CloseCause | undefined): void {
+    if (this.isClosed) return
+    this.isClosed = true
     this.body.discard()
-    this.connection.ended(cause, this.wasPassed)
-    if (!this.wasPassed) return
-    const ending = cause && ENDINGS[cause.kind]
-    if (ending !== undefined) this.ending = { ...ending, detail: cause?.detail }
-    this.connection.later(this)
+    this.connection.ended(cause, this.wasDispatched)
+    if (!this.wasDispatched) return
+    const resetReply = cause && RESET_REPLIES[cause.kind]
+    if (resetReply !== undefined) this.resetReply = { ...resetReply, detail: cause?.detail }
+    this.connection.flushLater(this)
   }
 }
 
@@ -155,55 +159,55 @@ export class Http2Request implements ClientRequest, Flushable {
  */
 function readHttp2Head(received: RequestHead, hasBody: boolean): ReceivedHead {
   const { method, path: target = '', authority, protocol: upgrade } = received
-  const host = fieldValue(received.fields, 'host')
-  const fields = withOneCookie(
+  const host = headerValue(received.headers, 'host')
+  const headers = withJoinedCookies(
     host === undefined && authority !== undefined ? ['host', authority] : [],
-    received.fields,
+    received.headers,
   )
-  const error = errorOfHead(received, host)
-  const head = { protocol: 'HTTP/2.0', method, target, fields, hasBody, error } as const
-  return upgrade === undefined || error !== undefined ? head : webSocketHead(head, upgrade)
+  const error = validateHead(received, host)
+  const head = { protocol: 'HTTP/2.0', method, target, headers, hasBody, error } as const
+  return upgrade === undefined || error !== undefined ? head : toWebSocketHandshake(head, upgrade)
 }
 
 /**
  * Converts an extended CONNECT to an HTTP/1.1 WebSocket handshake (RFC 8441 §5). ServerConnection
  * rejects `:protocol` unless the node has advertised support for it.
  */
-function webSocketHead(head: ReceivedHead, upgrade: string): ReceivedHead {
+function toWebSocketHandshake(head: ReceivedHead, upgrade: string): ReceivedHead {
   const key = randomBytes(16).toString('base64')
-  const fields = [...withoutField(head.fields, 'sec-websocket-key'), 'sec-websocket-key', key]
-  const error = errorOfWebSocket(head, upgrade)
-  return { ...head, method: 'GET', fields, hasBody: false, error, upgrade }
+  const headers = [...withoutHeader(head.headers, 'sec-websocket-key'), 'sec-websocket-key', key]
+  const error = validateWebSocketHead(head, upgrade)
+  return { ...head, method: 'GET', headers, hasBody: false, error, upgrade }
 }
 
 /**
  * Validates an extended CONNECT. The stream carries the WebSocket, so the request cannot have a
  * body.
  */
-function errorOfWebSocket({ fields }: ReceivedHead, upgrade: string): string | undefined {
+function validateWebSocketHead({ headers }: ReceivedHead, upgrade: string): string | undefined {
   if (upgrade !== 'websocket') return 'unsupported protocol'
-  return fieldValue(fields, 'content-length') === undefined ? undefined : 'invalid content-length'
+  return headerValue(headers, 'content-length') === undefined ? undefined : 'invalid content-length'
 }
 
 /**
  * Copies the headers, joining split Cookie headers into one as HTTP/1.1 requires (RFC 9113 §8.2.3).
  */
-function withOneCookie(fields: Fields, received: Readonly<Fields>): Fields {
+function withJoinedCookies(headers: RawHeaders, received: Readonly<RawHeaders>): RawHeaders {
   let cookie: string | undefined
   for (let i = 0; i < received.length; i += 2) {
     const name = received[i] as string
     const value = received[i + 1] as string
-    if (name !== 'cookie') fields.push(name, value)
+    if (name !== 'cookie') headers.push(name, value)
     else if (cookie === undefined) cookie = value
     else cookie += `; ${value}`
   }
   // An empty last cookie leaves a trailing space, which is not allowed in a header value.
   if (cookie !== undefined)
-    fields.push('cookie', cookie.endsWith(' ') ? cookie.slice(0, -1) : cookie)
-  return fields
+    headers.push('cookie', cookie.endsWith(' ') ? cookie.slice(0, -1) : cookie)
+  return headers
 }
 
-function errorOfHead(head: RequestHead, host: string | undefined): string | undefined {
+function validateHead(head: RequestHead, host: string | undefined): string | undefined {
   const { scheme, authority } = head
   if (scheme !== 'http' && scheme !== 'https') return 'unsupported scheme'
   if (host === undefined || authority === undefined) return undefined
@@ -211,17 +215,17 @@ function errorOfHead(head: RequestHead, host: string | undefined): string | unde
 }
 
 /** Chunks smaller than this fraction of their read buffer are copied. */
-const VIEW_SHARE_MIN = 1 / 8
+const VIEW_FRACTION_MIN = 1 / 8
 
 /** A request body on an HTTP/2 stream. Flow control credit is returned as the body is read. */
 class Http2RequestBody implements RequestBody {
   private readonly stream: Stream
   private handler: BodyHandler | undefined
   /** Chunks that arrived while the body was paused or had no reader. */
-  private held: Uint8Array[] = []
+  private bufferedChunks: Uint8Array[] = []
   /** Set from the end of the body until the handler has been notified. */
-  private trailers: Fields | undefined
-  private isPassing = false
+  private trailers: RawHeaders | undefined
+  private isDelivering = false
   private isDiscarded = false
   isComplete: boolean
   isPaused = false
@@ -243,7 +247,7 @@ class Http2RequestBody implements RequestBody {
 
   resume(): void {
     this.isPaused = false
-    this.pass()
+    this.deliver()
   }
 
   /**
@@ -253,7 +257,7 @@ class Http2RequestBody implements RequestBody {
   discard(): void {
     if (this.isDiscarded) return
     this.isDiscarded = true
-    this.held = []
+    this.bufferedChunks = []
     this.trailers = undefined
     this.stream.finish()
   }
@@ -261,32 +265,32 @@ class Http2RequestBody implements RequestBody {
   // Called by Http2Request.
 
   data(bytes: Uint8Array): void {
-    this.held.push(bytes)
-    this.pass()
+    this.bufferedChunks.push(bytes)
+    this.deliver()
   }
 
-  end(trailers: Readonly<Fields>): void {
+  end(trailers: Readonly<RawHeaders>): void {
     this.isComplete = true
     this.trailers = [...trailers]
-    this.pass()
+    this.deliver()
   }
 
   /**
    * Delivers buffered chunks to the handler. The handler and the stream may re-enter this method,
    * so only the outermost call delivers.
    */
-  private pass(): void {
+  private deliver(): void {
     const { handler } = this
-    if (handler === undefined || this.isPassing) return
-    this.isPassing = true
-    while (!this.isPaused && this.held.length > 0) {
-      const bytes = this.held.shift() as Uint8Array
-      handler.data(compacted(bytes))
+    if (handler === undefined || this.isDelivering) return
+    this.isDelivering = true
+    while (!this.isPaused && this.bufferedChunks.length > 0) {
+      const bytes = this.bufferedChunks.shift() as Uint8Array
+      handler.data(copyIfSmall(bytes))
       this.stream.consumed(bytes.length)
     }
-    this.isPassing = false
+    this.isDelivering = false
     const { trailers } = this
-    if (trailers === undefined || this.held.length > 0) return
+    if (trailers === undefined || this.bufferedChunks.length > 0) return
     this.trailers = undefined
     handler.end(trailers)
   }
@@ -296,6 +300,6 @@ class Http2RequestBody implements RequestBody {
  * Copies a small chunk. A chunk is a view into the whole read buffer, and would otherwise keep all
  * of it in memory.
  */
-function compacted(bytes: Uint8Array): Uint8Array {
-  return bytes.length < VIEW_SHARE_MIN * bytes.buffer.byteLength ? new Uint8Array(bytes) : bytes
+function copyIfSmall(bytes: Uint8Array): Uint8Array {
+  return bytes.length < VIEW_FRACTION_MIN * bytes.buffer.byteLength ? new Uint8Array(bytes) : bytes
 }

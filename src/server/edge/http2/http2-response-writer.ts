@@ -1,4 +1,4 @@
-import { fieldValue, type Fields } from '../../../http/fields.ts'
+import { headerValue, type RawHeaders } from '../../../http/headers.ts'
 import { ErrorCode, NO_BYTES } from '../../../http2/frame/frame.ts'
 import type { ResponseHead } from '../../../http2/message.ts'
 import type { Stream } from '../../../http2/stream/stream.ts'
@@ -8,16 +8,16 @@ import type {
   SentResponse,
 } from '../../../net/edge/client-request.ts'
 import { renderReply, type LocalReply } from '../../../net/http/local-reply.ts'
-import type { Flushable } from '../../../net/loop/turn-flush.ts'
+import type { Flushable } from '../../../net/loop/batch-flusher.ts'
 
 /**
  * A first chunk up to this size is buffered until the end of the event-loop iteration, in case its
  * frame can carry END_STREAM.
  */
-const HELD_BYTES_MAX = 4_096
+const BUFFERED_BYTES_MAX = 4_096
 
 export interface Http2ResponseWriterOptions {
-  readonly turn: { later(flushable: Flushable): void }
+  readonly turn: { flushLater(flushable: Flushable): void }
   /** Whether the request method is HEAD. */
   readonly isHead: boolean
   /** Resets the stream with this `ErrorCode`. */
@@ -32,9 +32,9 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
   private readonly stream: Stream
   private readonly options: Http2ResponseWriterOptions
   private handler: ResponseWriterHandler | undefined
-  private heldHead: ResponseHead | undefined
-  private heldBytes: Uint8Array = NO_BYTES
-  hasBegun = false
+  private pendingHead: ResponseHead | undefined
+  private pendingBytes: Uint8Array = NO_BYTES
+  headersSent = false
 
   constructor(stream: Stream, options: Http2ResponseWriterOptions) {
     this.stream = stream
@@ -49,16 +49,16 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
     this.stream.respond(head, false)
   }
 
-  head({ status, fields }: ResponseHead): void {
-    this.hasBegun = true
-    this.heldHead = { status, fields: withDate(fields) }
-    this.options.turn.later(this)
+  head({ status, headers }: ResponseHead): void {
+    this.headersSent = true
+    this.pendingHead = { status, headers: withDate(headers) }
+    this.options.turn.flushLater(this)
   }
 
   data(bytes: Uint8Array): boolean {
-    const isFirst = this.heldHead !== undefined && this.heldBytes.length === 0
-    if (isFirst && bytes.length <= HELD_BYTES_MAX) {
-      this.heldBytes = bytes
+    const isFirst = this.pendingHead !== undefined && this.pendingBytes.length === 0
+    if (isFirst && bytes.length <= BUFFERED_BYTES_MAX) {
+      this.pendingBytes = bytes
       return true
     }
     this.flushTurn()
@@ -66,12 +66,13 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
   }
 
   /** Ends the response, and discards any remaining request body. */
-  end(trailers: Readonly<Fields>): void {
-    const { stream, heldBytes } = this
-    const isBare = this.heldHead !== undefined && heldBytes.length === 0 && trailers.length === 0
-    this.heldBytes = NO_BYTES
-    this.sendHead(isBare)
-    if (!isBare) stream.end(trailers, heldBytes)
+  end(trailers: Readonly<RawHeaders>): void {
+    const { stream, pendingBytes } = this
+    const isHeadOnly =
+      this.pendingHead !== undefined && pendingBytes.length === 0 && trailers.length === 0
+    this.pendingBytes = NO_BYTES
+    this.sendHead(isHeadOnly)
+    if (!isHeadOnly) stream.end(trailers, pendingBytes)
     stream.finish()
   }
 
@@ -79,24 +80,24 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
     const { status, resetCode = ErrorCode.internal } = reply
     // INTERNAL_ERROR says no more than a 502, so send the 502, which browsers can display.
     if (resetCode !== ErrorCode.internal) return this.sendReset(status, resetCode)
-    const { fields, body } = renderReply(reply)
-    this.head({ status, fields })
+    const { headers, body } = renderReply(reply)
+    this.head({ status, headers })
     if (!this.options.isHead) this.data(body)
     this.end([])
-    return { status, fields, byteCount: body.length }
+    return { status, headers, byteCount: body.length }
   }
 
-  abort(why?: LocalReply): void {
+  abort(reason?: LocalReply): void {
     this.flushTurn()
-    this.options.reset(why?.resetCode ?? ErrorCode.internal)
+    this.options.reset(reason?.resetCode ?? ErrorCode.internal)
   }
 
   /** Sends the buffered head and chunk, since the rest of the body may take minutes to arrive. */
   flushTurn(): void {
-    const { heldBytes } = this
-    this.heldBytes = NO_BYTES
+    const { pendingBytes } = this
+    this.pendingBytes = NO_BYTES
     this.sendHead(false)
-    if (heldBytes.length > 0) this.stream.write(heldBytes)
+    if (pendingBytes.length > 0) this.stream.write(pendingBytes)
   }
 
   // Called by Http2Request.
@@ -113,20 +114,20 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
 
   /** Forwards the service's stream reset instead of a response. `status` is only logged. */
   protected sendReset(status: number, code: number): SentResponse {
-    this.hasBegun = true
+    this.headersSent = true
     this.options.reset(code)
-    return { status, fields: [], byteCount: 0 }
+    return { status, headers: [], byteCount: 0 }
   }
 
   private sendHead(isLast: boolean): void {
-    const { heldHead } = this
-    this.heldHead = undefined
-    if (heldHead !== undefined) this.stream.respond(heldHead, isLast)
+    const { pendingHead } = this
+    this.pendingHead = undefined
+    if (pendingHead !== undefined) this.stream.respond(pendingHead, isLast)
   }
 }
 
 /** Adds a Date header if it is missing, as required for forwarded responses (RFC 9110 §6.6.1). */
-export function withDate(fields: Readonly<Fields>): Readonly<Fields> {
-  if (fieldValue(fields, 'date') !== undefined) return fields
-  return [...fields, 'date', new Date().toUTCString()]
+export function withDate(headers: Readonly<RawHeaders>): Readonly<RawHeaders> {
+  if (headerValue(headers, 'date') !== undefined) return headers
+  return [...headers, 'date', new Date().toUTCString()]
 }

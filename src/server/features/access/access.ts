@@ -6,7 +6,7 @@ import { RuleRecords } from './rule-records.ts'
 export const access = defineFeature({
   operations: RULE_OPERATIONS,
   build: (node) => {
-    const made = new RuleRecords(node)
-    return { node, made, recordHandlers: [made.handler] }
+    const ruleRecords = new RuleRecords(node)
+    return { node, ruleRecords, recordHandlers: [ruleRecords.handler] }
   },
 })

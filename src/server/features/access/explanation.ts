@@ -1,14 +1,14 @@
-import { endpointOfHost } from '../../edge/edge-request.ts'
-import type { AccessRule, Admission } from '../../access/rules/settings.ts'
-import { conditionsOf } from '../../access/rules/claim-conditions.ts'
-import { CHOICE_REASONS, chooseRules } from '../../access/rules/rule-choice.ts'
-import { publicNeighbour } from '../../access/public-neighbour.ts'
-import { choosePath } from '../../hosts/host-paths.ts'
+import { endpointFromHost } from '../../edge/edge-request.ts'
+import type { AccessRule, AccessMethodName } from '../../access/rules/settings.ts'
+import { parseClaimConditions } from '../../access/rules/claim-conditions.ts'
+import { SELECTION_REASONS, selectRules } from '../../access/rules/rule-selection.ts'
+import { findPublicNeighbour } from '../../access/public-neighbour.ts'
+import { matchHostPath } from '../../hosts/host-paths.ts'
 import { isAuthEnabled } from '../../../auth/settings.ts'
 import type { NodeServices } from '../feature.ts'
 
 /** The hypothetical request that an operator wants explained. */
-export interface Question {
+export interface ExplainQuery {
   /** A full URL, or just a path if `endpoint` is given. */
   readonly url: string
   readonly endpoint?: string | undefined
@@ -34,64 +34,80 @@ export interface Explanation {
  * Splits a URL into host and target without normalizing it. `URL` would resolve `..` segments,
  * which access rules treat as suspicious.
  */
-const PARTS = /^(?:https?:\/\/([^/?#@]+))?([/?].*)?$/is
+const URL_PATTERN = /^(?:https?:\/\/([^/?#@]+))?([/?].*)?$/is
 
-const WHO = {
+const CALLER_DESCRIPTIONS = {
   public: 'everybody',
   token: 'callers with a token',
   login: 'browsers that logged in',
   oauth: 'callers with an OAuth token',
   basic: 'callers with a password',
   forward: 'callers whom the forward server accepts',
-} as const satisfies Record<Admission, string>
+} as const satisfies Record<AccessMethodName, string>
 
 /**
  * Finds the rules that the proxy port would apply to a request. Returns an error message if the
  * query is invalid.
  */
-export function explain(node: NodeServices, question: Question): Explanation | string {
+export function explain(node: NodeServices, query: ExplainQuery): Explanation | string {
   const { hosts, tenants, accessRules, authentication } = node
-  const [whole, host = '', rest = ''] = PARTS.exec(question.url) ?? []
-  if (whole === undefined) return 'url must be like https://shop.example.com/cart, or a path'
-  const written = rest.startsWith('/') ? rest : `/${rest}`
-  const tcpId = /^\/_piko\/v1\/tcp\/([^/?]+)(?:\?|$)/.exec(written)?.[1]
-  const named = tcpId ?? (question.endpoint || undefined)
-  const ofHost = named === undefined ? hosts.find(host) : undefined
-  const chosen = ofHost?.paths && choosePath(ofHost.paths, written)
-  if (chosen && !('mount' in chosen)) return `a request gets ${chosen.status}: ${chosen.error}`
-  const target = chosen?.mount.target ?? written
-  const endpointId = named ?? (chosen?.endpoint ?? ofHost)?.endpointId ?? endpointOfHost(host)
+  const [fullMatch, host = '', rest = ''] = URL_PATTERN.exec(query.url) ?? []
+  if (fullMatch === undefined) return 'url must be like https://shop.example.com/cart, or a path'
+  const rawTarget = rest.startsWith('/') ? rest : `/${rest}`
+  const tcpId = /^\/_piko\/v1\/tcp\/([^/?]+)(?:\?|$)/.exec(rawTarget)?.[1]
+  const explicitId = tcpId ?? (query.endpoint || undefined)
+  const hostTarget = explicitId === undefined ? hosts.find(host) : undefined
+  const pathMatch = hostTarget?.paths && matchHostPath(hostTarget.paths, rawTarget)
+  if (pathMatch && !('mount' in pathMatch))
+    return `a request gets ${pathMatch.status}: ${pathMatch.error}`
+  const target = pathMatch?.mount.target ?? rawTarget
+  const endpointId =
+    explicitId ?? (pathMatch?.endpoint ?? hostTarget)?.endpointId ?? endpointFromHost(host)
   if (endpointId === undefined) return 'the url names no endpoint; give the endpoint, too'
-  const tenantId = ofHost?.tenantId || question.tenant || authentication.proxy.tenantOf(host)
-  const rulesOf = (id: string): readonly AccessRule[] =>
-    accessRules.of(tenants.routeKeyOf(tenantId, id))
-  const rules = rulesOf(endpointId)
-  const choice = chooseRules(rules, { target, isTcp: tcpId !== undefined, fields: [] })
-  const ofPort = authentication.proxy.isOpen ? WHO.public : WHO.token
-  const takesLinks = node.config.proxy.links && tcpId === undefined
+  const tenantId =
+    hostTarget?.tenantId || query.tenant || authentication.proxy.findTenantByHost(host)
+  const getRules = (id: string): readonly AccessRule[] =>
+    accessRules.get(tenants.toRouteKey(tenantId, id))
+  const rules = getRules(endpointId)
+  const choice = selectRules(rules, { target, isTcp: tcpId !== undefined, headers: [] })
+  const portDefault = authentication.proxy.isOpen
+    ? CALLER_DESCRIPTIONS.public
+    : CALLER_DESCRIPTIONS.token
+  const acceptsShareLinks = node.config.proxy.links && tcpId === undefined
   const parts = [
-    ...choice.rules.map((rule) => admitted(rule)),
-    ...(choice.fallsBack ? [ofPort] : []),
-  ].map((part) => (takesLinks ? part.replace(WHO.token, '$& or a link') : part))
+    ...choice.rules.map((rule) => describeAllowed(rule)),
+    ...(choice.fallsBackToProxyAuth ? [portDefault] : []),
+  ].map((part) =>
+    acceptsShareLinks ? part.replace(CALLER_DESCRIPTIONS.token, '$& or a link') : part,
+  )
   const isClosed = choice.why === 'http-only' || parts.includes('nobody')
-  const narrow = [...new Set(parts)].filter((part) => part !== WHO.public)
-  const admits = isClosed ? 'nobody' : narrow.join('; of those only ') || WHO.public
+  const restrictions = [...new Set(parts)].filter((part) => part !== CALLER_DESCRIPTIONS.public)
+  const admits = isClosed
+    ? 'nobody'
+    : restrictions.join('; of those only ') || CALLER_DESCRIPTIONS.public
   const isOpen = !isAuthEnabled(node.config.proxy.auth)
-  const beside = publicNeighbour(ofHost?.paths ?? [], endpointId, { rulesOf, isOpen })?.endpointId
-  const barsSessions = beside !== undefined && narrow.length > 0
-  const note = barsSessions ? `; logins and links are refused, since ${beside} is public` : ''
-  const why = CHOICE_REASONS[choice.why] + note
-  const hostPath = chosen && (chosen.mount.prefix || '/')
+  const publicNeighborId = findPublicNeighbour(hostTarget?.paths ?? [], endpointId, {
+    getRules,
+    isOpen,
+  })?.endpointId
+  const rejectsSessions = publicNeighborId !== undefined && restrictions.length > 0
+  const note = rejectsSessions
+    ? `; logins and links are refused, since ${publicNeighborId} is public`
+    : ''
+  const why = SELECTION_REASONS[choice.why] + note
+  const hostPath = pathMatch && (pathMatch.mount.prefix || '/')
   return { endpointId, tenantId, target, hostPath, rules, applied: choice.rules, why, admits }
 }
 
 /** Returns a human-readable description of who a rule allows. */
-export function admitted(rule: AccessRule): string {
+export function describeAllowed(rule: AccessRule): string {
   const { allow, networks, rate, scopes } = rule
   if (allow.length === 0) return 'nobody'
   return [
-    allow.map((way) => WHO[way]).join(' or '),
-    ...conditionsOf(rule.claims).map(({ name, values }) => `with ${name} ${values.join(' or ')}`),
+    allow.map((method) => CALLER_DESCRIPTIONS[method]).join(' or '),
+    ...parseClaimConditions(rule.claims).map(
+      ({ name, values }) => `with ${name} ${values.join(' or ')}`,
+    ),
     ...(scopes.length === 0 ? [] : [`with the scopes ${scopes.join(' and ')}`]),
     ...(networks.length === 0 ? [] : [`from ${networks.join(' or ')}`]),
     ...(rate === '' ? [] : [`up to ${rate}`]),

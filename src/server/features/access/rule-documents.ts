@@ -6,50 +6,78 @@ import {
   nonEmpty,
   object,
   optional,
-  table,
+  dictionary,
   text,
-  type ValueOf,
-  word,
+  type InferValue,
+  stringEnum,
 } from '../../admin/api/schema.ts'
-import { settingsMembers } from '../../admin/api/settings-members.ts'
+import { settingsToSchemas } from '../../admin/api/settings-schemas.ts'
 import {
   type AccessRule,
   accessRuleSection,
-  ADMISSIONS,
-  ruleSettings,
+  ACCESS_METHOD_NAMES,
+  toRuleSettings,
 } from '../../access/rules/settings.ts'
-import { admitted } from './explanation.ts'
+import { describeAllowed } from './explanation.ts'
 
 /**
  * The API schema for the settings of a `proxy.access` rule. The properties listed here override the
  * generated ones with their own limits or formats.
  */
 export const RULE_SETTINGS = {
-  ...settingsMembers(accessRuleSection),
-  endpoint: nonEmpty(text('The endpoints that the rule applies to; `*` matches any characters.', { maxLength: 1_024 })),
+  ...settingsToSchemas(accessRuleSection),
+  endpoint: nonEmpty(
+    text('The endpoints that the rule applies to; `*` matches any characters.', {
+      maxLength: 1_024,
+    }),
+  ),
   tenant: optional(
     nonEmpty(text('The tenant of those endpoints; `*` matches any characters.', { maxLength: 64 })),
   ),
   path: optional(
-    nonEmpty(text('The path that the rule applies to, including its subpaths.', { maxLength: 1_024 })),
+    nonEmpty(
+      text('The path that the rule applies to, including its subpaths.', { maxLength: 1_024 }),
+    ),
   ),
-  allow: mayBeEmpty(list('Who is allowed. An empty list denies everyone.', word('', ADMISSIONS))),
-  claims: optional(nonEmpty(table('Required claims. Each claim must have one of the listed values.', list('', text(''))))),
-  users_file: optional(mayBeEmpty(text('For `basic`: an `htpasswd -B` file, which must exist on every node.'))),
+  allow: mayBeEmpty(
+    list('Who is allowed. An empty list denies everyone.', stringEnum('', ACCESS_METHOD_NAMES)),
+  ),
+  claims: optional(
+    nonEmpty(
+      dictionary(
+        'Required claims. Each claim must have one of the listed values.',
+        list('', text('')),
+      ),
+    ),
+  ),
+  users_file: optional(
+    mayBeEmpty(text('For `basic`: an `htpasswd -B` file, which must exist on every node.')),
+  ),
 }
 
-export const ruleSchema = object('AccessRule', 'A rule that controls who may call which endpoints.', {
-  number: integer('The position of the rule in evaluation order, starting at 1.'),
-  name: optional(text('The rule name, for rules created through the API. Omitted for rules from the configuration.')),
-  admits: text('A human-readable description of who is allowed.'),
-  invalid: optional(text('Why the node considers this stored rule invalid. An invalid rule denies everyone.')),
-  ...RULE_SETTINGS,
-})
+export const ruleSchema = object(
+  'AccessRule',
+  'A rule that controls who may call which endpoints.',
+  {
+    number: integer('The position of the rule in evaluation order, starting at 1.'),
+    name: optional(
+      text(
+        'The rule name, for rules created through the API. Omitted ' +
+          'for rules from the configuration.',
+      ),
+    ),
+    admits: text('A human-readable description of who is allowed.'),
+    invalid: optional(
+      text('Why the node considers this stored rule invalid. An invalid rule denies everyone.'),
+    ),
+    ...RULE_SETTINGS,
+  },
+)
 
-export type RuleDocument = ValueOf<typeof ruleSchema>
+export type RuleDocument = InferValue<typeof ruleSchema>
 
-export function ruleDocument(rule: AccessRule, number: number, name?: string): RuleDocument {
-  const settings = ruleSettings({
+export function toRuleDocument(rule: AccessRule, number: number, name?: string): RuleDocument {
+  const settings = toRuleSettings({
     ...rule,
     forwardUrl: rule.forwardUrl && maskUrl(rule.forwardUrl),
   })
@@ -57,7 +85,7 @@ export function ruleDocument(rule: AccessRule, number: number, name?: string): R
   return {
     number,
     ...(name !== undefined && { name }),
-    admits: admitted(rule),
+    admits: describeAllowed(rule),
     ...invalid,
     ...settings,
   }

@@ -1,5 +1,5 @@
 import { isAuthEnabled } from '../../../auth/settings.ts'
-import { WRITTEN } from '../../admin/api/members.ts'
+import { WRITE_RESULT_PROPERTIES } from '../../admin/api/property-schemas.ts'
 import { ApiError, operation } from '../../admin/api/operation.ts'
 import {
   flag,
@@ -9,18 +9,18 @@ import {
   object,
   optional,
   text,
-  type ValueOf,
+  type InferValue,
 } from '../../admin/api/schema.ts'
-import type { AccessRule, Admission } from '../../access/rules/settings.ts'
-import { coverOf } from '../../access/rules/rule-advice.ts'
+import type { AccessRule, AccessMethodName } from '../../access/rules/settings.ts'
+import { buildCoverageCheck } from '../../access/rules/rule-warnings.ts'
 import type { NodeServices } from '../feature.ts'
 import { explain } from './explanation.ts'
-import { RULE_SETTINGS, type RuleDocument, ruleDocument, ruleSchema } from './rule-documents.ts'
-import { ACCESS_RULE, readRule, type RuleRecords } from './rule-records.ts'
+import { RULE_SETTINGS, type RuleDocument, toRuleDocument, ruleSchema } from './rule-documents.ts'
+import { ACCESS_RULE, parseRule, type RuleRecords } from './rule-records.ts'
 
-export interface RuleSource {
+export interface RuleContext {
   readonly node: NodeServices
-  readonly made: RuleRecords
+  readonly ruleRecords: RuleRecords
 }
 
 const explanation = object('AccessExplanation', 'The access rules that apply to a request.', {
@@ -34,17 +34,17 @@ const explanation = object('AccessExplanation', 'The access rules that apply to 
   rules: list('All rules that can apply to some request for the endpoint.', ruleSchema),
 })
 
-export type ExplanationDocument = ValueOf<typeof explanation>
+export type ExplanationDocument = InferValue<typeof explanation>
 
 const ruleList = object('AccessRules', 'The list of access rules.', {
   rules: list('The rules, in evaluation order.', ruleSchema),
 })
 
-export type RulesDocument = ValueOf<typeof ruleList>
+export type RulesDocument = InferValue<typeof ruleList>
 
-const written = object('AccessRuleWritten', 'The result of changing an access rule.', {
+const writeResult = object('AccessRuleWritten', 'The result of changing an access rule.', {
   name: text('The rule name.'),
-  ...WRITTEN,
+  ...WRITE_RESULT_PROPERTIES,
 })
 
 const params = {
@@ -58,14 +58,17 @@ const listAccessRules = operation({
   method: 'GET',
   path: '/access/rules',
   scope: 'read',
-  summary: 'Lists the access rules: first those from the configuration, then those created through ' +
+  summary:
+    'Lists the access rules: first those from the configuration, then those created through ' +
     'the API, by name.',
-  query: { invalid: optional(flag('Return only the stored rules that the node considers invalid.')) },
+  query: {
+    invalid: optional(flag('Return only the stored rules that the node considers invalid.')),
+  },
   response: ruleList,
-  respond: (source: RuleSource, { query }) => {
-    const { all } = source.node.accessRules
+  respond: (context: RuleContext, { query }) => {
+    const { all } = context.node.accessRules
     const rules = query.invalid === true ? all.filter(({ invalid }) => invalid !== undefined) : all
-    return { rules: documents(source, rules) }
+    return { rules: toRuleDocuments(context, rules) }
   },
 })
 
@@ -77,23 +80,29 @@ const putAccessRule = operation({
   summary: 'Creates or replaces an access rule on all nodes.',
   description:
     'Rules from the configuration are evaluated first, then API rules in name order. A rule ' +
-      'that is shadowed by an earlier rule is rejected with 409.',
+    'that is shadowed by an earlier rule is rejected with 409.',
   params,
-  body: object('AccessRuleSettings', 'An access rule, in the same format as in `proxy.access`.', RULE_SETTINGS),
+  body: object(
+    'AccessRuleSettings',
+    'An access rule, in the same format as in `proxy.access`.',
+    RULE_SETTINGS,
+  ),
   auditFields: ({ endpoint, allow }) => ({ 'endpoint-id': endpoint, allow: allow.join(',') }),
-  response: written,
-  respond: async ({ node, made }: RuleSource, { params: { name }, body }) => {
-    const rule = readRule(body)
+  response: writeResult,
+  respond: async ({ node, ruleRecords }: RuleContext, { params: { name }, body }) => {
+    const rule = parseRule(body)
     if (typeof rule === 'string') return new ApiError(400, rule)
-    const missing = rule.allow.find((way) => !isSetUp(node, way))
-    if (missing !== undefined) {
-      const needs = missing === 'token' ? 'keys in proxy.auth' : 'proxy.login'
-      return new ApiError(400, `${missing} needs ${needs} in the configuration`)
+    const missingMethod = rule.allow.find((method) => !isMethodConfigured(node, method))
+    if (missingMethod !== undefined) {
+      const requirement = missingMethod === 'token' ? 'keys in proxy.auth' : 'proxy.login'
+      return new ApiError(400, `${missingMethod} needs ${requirement} in the configuration`)
     }
-    const earlier = node.accessRules.all.filter((other) => (made.nameOf(other) ?? '') < name)
-    const winner = earlier.findIndex((other) => coverOf(other)(rule))
-    if (winner >= 0)
-      return new ApiError(409, `it would never apply: rule ${winner + 1} overrides it`)
+    const earlierRules = node.accessRules.all.filter(
+      (other) => (ruleRecords.getName(other) ?? '') < name,
+    )
+    const shadowingIndex = earlierRules.findIndex((other) => buildCoverageCheck(other)(rule))
+    if (shadowingIndex >= 0)
+      return new ApiError(409, `it would never apply: rule ${shadowingIndex + 1} overrides it`)
     const { endpoint, tenant = '', ...settings } = body
     return { name, ...(await node.records.put(ACCESS_RULE, name, { endpoint, tenant, settings })) }
   },
@@ -107,13 +116,13 @@ const deleteAccessRule = operation({
   summary: 'Deletes an access rule that was created through the API.',
   description: "The rule's endpoints then fall back to later rules, or to `proxy.auth`.",
   params,
-  response: written,
-  respond: async ({ node: { records } }: RuleSource, { params: { name } }) => {
+  response: writeResult,
+  respond: async ({ node: { records } }: RuleContext, { params: { name } }) => {
     if (records.get(ACCESS_RULE, name) !== undefined) {
       return { name, ...(await records.delete(ACCESS_RULE, name)) }
     }
-    const advice = 'GET /api/v1/access/rules lists all'
-    return new ApiError(404, `there is no rule ${JSON.stringify(name)}; ${advice}`)
+    const hint = 'GET /api/v1/access/rules lists all'
+    return new ApiError(404, `there is no rule ${JSON.stringify(name)}; ${hint}`)
   },
 })
 
@@ -127,34 +136,46 @@ const explainAccess = operation({
     url: mayBeEmpty(
       text('The request URL. If `endpoint` is given, a path is enough.', { maxLength: 4_096 }),
     ),
-    endpoint: optional(mayBeEmpty(text('The endpoint, as in the `x-piko-endpoint` header.', { maxLength: 1_024 }))),
-    tenant: optional(mayBeEmpty(text('The tenant, as in the `x-piko-tenant-id` header.', { maxLength: 64 }))),
+    endpoint: optional(
+      mayBeEmpty(text('The endpoint, as in the `x-piko-endpoint` header.', { maxLength: 1_024 })),
+    ),
+    tenant: optional(
+      mayBeEmpty(text('The tenant, as in the `x-piko-tenant-id` header.', { maxLength: 64 })),
+    ),
   },
   response: explanation,
-  respond: (source: RuleSource, { query }) => {
-    const found = explain(source.node, query)
-    if (typeof found === 'string') return new ApiError(400, found)
+  respond: (context: RuleContext, { query }) => {
+    const result = explain(context.node, query)
+    if (typeof result === 'string') return new ApiError(400, result)
     return {
-      endpoint_id: found.endpointId,
-      tenant_id: found.tenantId,
-      path: found.target,
-      ...(found.hostPath !== undefined && { host_path: found.hostPath }),
-      admits: found.admits,
-      applied: documents(source, found.applied).map(({ number }) => number),
-      why: found.why,
-      rules: documents(source, found.rules),
+      endpoint_id: result.endpointId,
+      tenant_id: result.tenantId,
+      path: result.target,
+      ...(result.hostPath !== undefined && { host_path: result.hostPath }),
+      admits: result.admits,
+      applied: toRuleDocuments(context, result.applied).map(({ number }) => number),
+      why: result.why,
+      rules: toRuleDocuments(context, result.rules),
     }
   },
 })
 
 export const RULE_OPERATIONS = [listAccessRules, putAccessRule, deleteAccessRule, explainAccess]
 
-function documents({ node, made }: RuleSource, rules: readonly AccessRule[]): RuleDocument[] {
+function toRuleDocuments(
+  { node, ruleRecords }: RuleContext,
+  rules: readonly AccessRule[],
+): RuleDocument[] {
   const numbers = new Map(node.accessRules.all.map((rule, i) => [rule, i + 1]))
-  return rules.map((rule) => ruleDocument(rule, numbers.get(rule) ?? 0, made.nameOf(rule)))
+  return rules.map((rule) =>
+    toRuleDocument(rule, numbers.get(rule) ?? 0, ruleRecords.getName(rule)),
+  )
 }
 
-function isSetUp({ accessRules, config }: NodeServices, way: Admission): boolean {
-  if (way === 'token') return isAuthEnabled(config.proxy.auth)
-  return way === 'public' || accessRules.methods.has(way)
+function isMethodConfigured(
+  { accessRules, config }: NodeServices,
+  method: AccessMethodName,
+): boolean {
+  if (method === 'token') return isAuthEnabled(config.proxy.auth)
+  return method === 'public' || accessRules.methods.has(method)
 }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { RecordingLogger } from '../../../../test/support/recording-logger.ts'
 import { AccessRules } from '../../access/rules/access-rules.ts'
-import { routeKeyOf } from '../../tenants/route-key.ts'
+import { toRouteKey } from '../../tenants/route-key.ts'
 import { RuleRecords } from './rule-records.ts'
 
 const NAMES = ['wiki', 'www', 'shop', 'wiki, www', 'acme/wiki', 'acme/shop', 'globex/wiki']
@@ -13,7 +13,7 @@ async function stored({ endpoint = 'wiki', tenant = '', ...settings }) {
   const shop = { endpointId: 'shop', tenantId: '' }
   const hosts = { find: (host) => (host === 'buy.example.org' ? shop : undefined) }
   const authentication = {
-    proxy: { tenantOf: (host) => (host.endsWith('.acme.io') ? 'acme' : '') },
+    proxy: { findTenantByHost: (host) => (host.endsWith('.acme.io') ? 'acme' : '') },
   }
   const { handler } = new RuleRecords({ accessRules, logger, hosts, authentication })
   const value = { endpoint, tenant, settings: { allow: ['public'], ...settings } }
@@ -21,7 +21,7 @@ async function stored({ endpoint = 'wiki', tenant = '', ...settings }) {
   await expect.poll(() => accessRules.all).toHaveLength(1)
   const matched = NAMES.filter((name) => {
     const [id, tenantId = ''] = name.split('/').toReversed()
-    return accessRules.of(routeKeyOf(tenantId, id)).length === 1
+    return accessRules.get(toRouteKey(tenantId, id)).length === 1
   })
   return { rule: accessRules.all[0], matched, logged: logger.messages.length }
 }
@@ -45,12 +45,15 @@ test.each([
   [{ endpoint: 'https://wiki.acme.io' }, ['wiki', 'acme/wiki']],
   [{ tenant: 'acme, globex' }, ['acme/wiki', 'globex/wiki']],
   [{ tenant: ' ' }, ['wiki']],
-])('the invalid rule %j denies access to %j and to no other endpoints', async (settings, closed) => {
-  const { rule, matched, logged } = await stored(settings)
-  expect(rule).toMatchObject({ allow: [], path: '', invalid: { name: 'a' } })
-  expect(matched).toEqual(closed)
-  expect(logged).toBe(1)
-})
+])(
+  'the invalid rule %j denies access to %j and to no other endpoints',
+  async (settings, closed) => {
+    const { rule, matched, logged } = await stored(settings)
+    expect(rule).toMatchObject({ allow: [], path: '', invalid: { name: 'a' } })
+    expect(matched).toEqual(closed)
+    expect(logged).toBe(1)
+  },
+)
 
 test('an invalid rule with a valid path denies access to that path only', async () => {
   expect((await stored({ path: '/api', networks: [] })).rule.path).toBe('/api')

@@ -1,12 +1,12 @@
 import { ConfigError } from '../../../config/diagnostics/diagnostic.ts'
 import { loadValue } from '../../../config/read/load-config.ts'
 import { oncePerMicrotask } from '../../../net/loop/once-per-microtask.ts'
-import { prefixError } from '../../../http/request-path.ts'
+import { validatePathPrefix } from '../../../http/request-path.ts'
 import { URL_WITH_HOST } from '../../access/rules/rule-patterns.ts'
-import { endpointOfHost } from '../../edge/edge-request.ts'
-import { type AccessRule, accessRuleSection, type RuleReach } from '../../access/rules/settings.ts'
+import { endpointFromHost } from '../../edge/edge-request.ts'
+import { type AccessRule, accessRuleSection, type RuleScope } from '../../access/rules/settings.ts'
 import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
-import { shaped } from '../../../std/shape.ts'
+import { shapeValidator } from '../../../std/shape.ts'
 import type { NodeServices } from '../feature.ts'
 
 /**
@@ -15,21 +15,23 @@ import type { NodeServices } from '../feature.ts'
  */
 export const ACCESS_RULE = defineRecordKind({
   name: 'access-rule',
-  parse: shaped({ endpoint: 'text', tenant: 'text?', settings: 'object' }),
+  parse: shapeValidator({ endpoint: 'text', tenant: 'text?', settings: 'object' }),
   budget: 10_000,
 })
 
 type RuleValue = NonNullable<ReturnType<typeof ACCESS_RULE.parse>>
 
-type RuleNode = Pick<NodeServices, 'accessRules' | 'authentication' | 'hosts' | 'logger'>
+type RuleServices = Pick<NodeServices, 'accessRules' | 'authentication' | 'hosts' | 'logger'>
 
 /**
  * Tracks the access rules created at run time. They are evaluated after the rules from the
  * configuration file, in name order.
  */
 export class RuleRecords {
-  readonly handler = recordHandler(ACCESS_RULE, (name, record) => this.changed(name, record?.value))
-  private readonly node: RuleNode
+  readonly handler = recordHandler(ACCESS_RULE, (name, record) =>
+    this.onRecordChanged(name, record?.value),
+  )
+  private readonly node: RuleServices
   private readonly rules = new Map<string, AccessRule>()
   private readonly names = new WeakMap<AccessRule, string>()
   /**
@@ -38,22 +40,22 @@ export class RuleRecords {
    */
   private readonly apply = oncePerMicrotask(() => {
     const sorted = [...this.rules].toSorted(([a], [b]) => (a < b ? -1 : 1))
-    this.node.accessRules.setMade(sorted.map(([, rule]) => rule))
+    this.node.accessRules.setRuntimeRules(sorted.map(([, rule]) => rule))
   })
 
-  constructor(node: RuleNode) {
+  constructor(node: RuleServices) {
     this.node = node
   }
 
   /** Returns undefined for a rule from the configuration file. */
-  nameOf(rule: AccessRule): string | undefined {
+  getName(rule: AccessRule): string | undefined {
     return this.names.get(rule)
   }
 
-  private changed(name: string, value: RuleValue | undefined): void {
+  private onRecordChanged(name: string, value: RuleValue | undefined): void {
     if (value === undefined) this.rules.delete(name)
     else {
-      const rule = this.ruleOf(name, value)
+      const rule = this.toRule(name, value)
       this.rules.set(name, rule)
       this.names.set(rule, name)
     }
@@ -65,19 +67,19 @@ export class RuleRecords {
    * accepted by an older release or written by a newer one) fails closed: it denies access to the
    * endpoints it was meant for. Dropping it would leave them unprotected.
    */
-  private ruleOf(name: string, { endpoint, tenant = '', settings }: RuleValue): AccessRule {
+  private toRule(name: string, { endpoint, tenant = '', settings }: RuleValue): AccessRule {
     // Records store "no tenant" as an empty string.
-    const rule = readRule({ ...settings, endpoint, ...(tenant !== '' && { tenant }) })
+    const rule = parseRule({ ...settings, endpoint, ...(tenant !== '' && { tenant }) })
     if (typeof rule !== 'string') return rule
-    const text = 'a stored access rule is invalid and denies everyone; replace or delete it'
-    this.node.logger.child('records').error(text, { rule: name, reason: rule })
+    const message = 'a stored access rule is invalid and denies everyone; replace or delete it'
+    this.node.logger.child('records').error(message, { rule: name, reason: rule })
     const { path } = settings as { readonly path?: unknown }
     return {
       ...loadValue(accessRuleSection, { endpoint: '*', allow: [] }),
       endpoint,
       tenant,
-      path: typeof path === 'string' && prefixError(path) === undefined ? path : '',
-      invalid: { name, reason: rule, closes: this.meantBy({ endpoint, tenant }) },
+      path: typeof path === 'string' && validatePathPrefix(path) === undefined ? path : '',
+      invalid: { name, reason: rule, closes: this.guessIntendedTargets({ endpoint, tenant }) },
     }
   }
 
@@ -85,26 +87,26 @@ export class RuleRecords {
    * Guesses which endpoints an invalid rule was meant for: those it matches literally, plus those
    * named in any list or URL in its `endpoint` and `tenant`.
    */
-  private meantBy(written: RuleReach): RuleReach[] {
-    const named = partsOf(written.tenant)
-    const tenants = new Set([written.tenant, ...(named.length === 0 ? [''] : named)])
-    const meant = partsOf(written.endpoint).flatMap((part) => {
+  private guessIntendedTargets(literal: RuleScope): RuleScope[] {
+    const tenantNames = splitList(literal.tenant)
+    const tenants = new Set([literal.tenant, ...(tenantNames.length === 0 ? [''] : tenantNames)])
+    const intended = splitList(literal.endpoint).flatMap((part) => {
       const host = URL_WITH_HOST.exec(part)?.[1]
       if (host === undefined) return Array.from(tenants, (tenant) => ({ endpoint: part, tenant }))
       const target = this.node.hosts.find(host)
-      const endpoint = target?.endpointId ?? endpointOfHost(host) ?? host.replace(/:\d*$/, '')
-      const ofHost = target?.tenantId || this.node.authentication.proxy.tenantOf(host)
-      return Array.from(ofHost === '' ? tenants : [...tenants, ofHost], (tenant) => ({
+      const endpoint = target?.endpointId ?? endpointFromHost(host) ?? host.replace(/:\d*$/, '')
+      const hostTenantId = target?.tenantId || this.node.authentication.proxy.findTenantByHost(host)
+      return Array.from(hostTenantId === '' ? tenants : [...tenants, hostTenantId], (tenant) => ({
         endpoint,
         tenant,
       }))
     })
-    return [written, ...meant]
+    return [literal, ...intended]
   }
 }
 
 /** Splits a list written as `a, b`, `[a, b]`, `{a,b}` or with one item per line. */
-function partsOf(list: string): string[] {
+function splitList(list: string): string[] {
   const parts = list
     .split(/[,\p{Cc}]/u)
     .map((part) => part.replaceAll(/^[\s"'[{]+|[\s"'\]}]+$/g, ''))
@@ -115,7 +117,7 @@ function partsOf(list: string): string[] {
  * Parses a rule the same way as one in the configuration file. Returns the rule or a validation
  * error message.
  */
-export function readRule(settings: Readonly<Record<string, unknown>>): AccessRule | string {
+export function parseRule(settings: Readonly<Record<string, unknown>>): AccessRule | string {
   try {
     return loadValue(accessRuleSection, settings)
   } catch (error) {

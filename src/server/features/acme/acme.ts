@@ -5,20 +5,20 @@ import { defineFeature, type NodeServices, type PrimaryServices } from '../featu
 import { DIRECTORY, HAS_CHALLENGE } from './calls.ts'
 import { CERTIFICATE_STATES, type CertificatesDocument } from './certificate-documents.ts'
 import { OPERATIONS } from './certificate-operations.ts'
-import { ListenerAdvice } from './listener-advice.ts'
+import { CertificateNotices } from './certificate-notices.ts'
 import { DelegatedZones } from './name-server/delegated-zones.ts'
 import type { CertificateManager } from './ordering/certificate-manager.ts'
-import type { Levers } from './ordering/levers.ts'
+import type { CertificateAdmin } from './ordering/certificate-admin.ts'
 import {
   ACCOUNT,
-  accountIdOf,
+  getAccountId,
   CERTIFICATE,
   CHALLENGE,
   PROGRESS,
   REQUEST,
   REVOCATION,
 } from './records.ts'
-import { serving } from './serving.ts'
+import { createCertificateServing } from './serving.ts'
 import { usesAcme } from './settings.ts'
 
 /**
@@ -35,18 +35,18 @@ export const acme = defineFeature({
     const { records } = node
     const manager = primary && new LazyManager(node, primary)
     const zones = primary && new DelegatedZones(node, primary)
-    const { parts, challengeHandler } = serving(records)
-    const advice = new ListenerAdvice(node, primary)
+    const { parts, challengeHandler } = createCertificateServing(records)
+    const notices = new CertificateNotices(node, primary)
     return {
       ...parts,
       certificates: {
         certificateFor: parts.certificateFor,
-        listed: () => manager?.listed() ?? [],
-        uncertified: (listener) => advice.uncertified(listener),
+        listCertificates: () => manager?.listed() ?? [],
+        findUncertifiedHosts: (listener) => notices.uncertified(listener),
       },
-      tunnelOpened: (_tenantId, _endpointId, tunnel) => advice.opened(tunnel),
-      list: () => ({ certificates: [], ...manager?.list(), ...zones?.documents() }),
-      levers: () => manager?.levers,
+      tunnelOpened: (_tenantId, _endpointId, tunnel) => notices.onTunnelOpened(tunnel),
+      list: () => ({ certificates: [], ...manager?.list(), ...zones?.listDelegations() }),
+      getAdminActions: () => manager?.adminActions,
       handlers: [
         handler(DIRECTORY, () => manager?.directory ?? ''),
         handler(HAS_CHALLENGE, ({ key, keyAuthorization }) => {
@@ -62,7 +62,7 @@ export const acme = defineFeature({
       restore: async () => zones?.start(),
       start: async () => manager?.start(),
       reload: (config) => {
-        advice.reload(config)
+        notices.reload(config)
         zones?.reload(config)
       },
       close: () => zones?.close(),
@@ -90,7 +90,7 @@ class LazyManager {
     node.metrics.gauge(
       'piko_acme_certificates',
       'Number of host names with automatic certificates, by state.',
-      () => this.counts(),
+      () => this.countByState(),
     )
     node.events.subscribe(({ type, nodeId }) => {
       if (type !== 'config.reloaded' || nodeId !== node.nodeId) return
@@ -102,19 +102,23 @@ class LazyManager {
 
   /** The CA's directory URL, or undefined if no port has `tls.acme`. */
   get directory(): string | undefined {
-    const { inForce } = this.primary.configuration
-    return usesAcme(inForce) ? inForce.acme.directory : undefined
+    const { effective } = this.primary.configuration
+    return usesAcme(effective) ? effective.acme.directory : undefined
   }
 
-  get levers(): Levers | undefined {
-    return this.directory === undefined ? undefined : this.manager?.levers
+  get adminActions(): CertificateAdmin | undefined {
+    return this.directory === undefined ? undefined : this.manager?.adminActions
   }
 
   list(): CertificatesDocument {
     const { directory, manager } = this
     if (directory === undefined) return { certificates: [] }
-    const account = this.node.records.get(ACCOUNT, accountIdOf(directory))?.value
-    return { directory, account_url: account?.url, certificates: manager?.plan().documents() ?? [] }
+    const account = this.node.records.get(ACCOUNT, getAccountId(directory))?.value
+    return {
+      directory,
+      account_url: account?.url,
+      certificates: manager?.plan().toDocuments() ?? [],
+    }
   }
 
   listed(): readonly ListedCertificate[] {
@@ -123,9 +127,9 @@ class LazyManager {
 
   async load(): Promise<void> {
     if (this.directory === undefined) return
-    const loaded = await import('./ordering/certificate-manager.ts')
+    const managerModule = await import('./ordering/certificate-manager.ts')
     if (this.manager !== undefined) return
-    this.manager = new loaded.CertificateManager(this.node, this.primary)
+    this.manager = new managerModule.CertificateManager(this.node, this.primary)
     if (this.isRunning) this.start()
   }
 
@@ -139,10 +143,13 @@ class LazyManager {
     this.stopped = this.manager?.stop() ?? Promise.resolve()
   }
 
-  private counts(): { labels: { state: string }; value: number }[] {
+  private countByState(): { labels: { state: string }; value: number }[] {
     const { directory, certificates } = this.list()
     return (directory === undefined ? [] : CERTIFICATE_STATES).map((state) => {
-      return { labels: { state }, value: certificates.filter((one) => one.state === state).length }
+      return {
+        labels: { state },
+        value: certificates.filter((certificate) => certificate.state === state).length,
+      }
     })
   }
 }

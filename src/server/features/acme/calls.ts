@@ -1,4 +1,4 @@
-import { shaped } from '../../../std/shape.ts'
+import { shapeValidator } from '../../../std/shape.ts'
 import { defineCall, noBody } from '../../rpc/call.ts'
 
 /** RPC that checks whether every process of a node has the response to a challenge. */
@@ -7,7 +7,7 @@ export const HAS_CHALLENGE = defineCall<
   boolean
 >({
   name: 'acme.has-challenge',
-  parse: shaped({ key: 'text', keyAuthorization: 'text' }),
+  parse: shapeValidator({ key: 'text', keyAuthorization: 'text' }),
   merge: (results) => results.every(Boolean),
 })
 

@@ -1,4 +1,4 @@
-import { WRITTEN } from '../../admin/api/members.ts'
+import { WRITE_RESULT_PROPERTIES } from '../../admin/api/property-schemas.ts'
 import {
   integer,
   list,
@@ -6,8 +6,8 @@ import {
   optional,
   text,
   time,
-  type ValueOf,
-  word,
+  type InferValue,
+  stringEnum,
 } from '../../admin/api/schema.ts'
 
 export const CERTIFICATE_STATES = ['valid', 'pending', 'deferred', 'failing', 'ineligible'] as const
@@ -16,18 +16,27 @@ export type CertificateState = (typeof CERTIFICATE_STATES)[number]
 
 const certificate = object('Certificate', 'A host name that gets an automatic certificate.', {
   name: text('The host name, or a wildcard such as `*.piko.example.com`.'),
-  state: word(
+  state: stringEnum(
     '`valid`: the name has a certificate. `pending`: a certificate is being ordered. ' +
       '`deferred`: the order is waiting for room in the weekly budget. `failing`: the last ' +
       'order failed; if `expires` is set, the previous certificate is served until then. ' +
       '`ineligible`: no certificate can be ordered for this name or with these settings.',
     CERTIFICATE_STATES,
   ),
-  source: word('Whether the name comes from the configuration or from an endpoint.', ['settings', 'endpoint']),
-  issued: optional(time("The start of the certificate's validity period. Omitted if there is no certificate.")),
-  expires: optional(time('When the certificate expires or expired. Omitted if there is no certificate.')),
+  source: stringEnum('Whether the name comes from the configuration or from an endpoint.', [
+    'settings',
+    'endpoint',
+  ]),
+  issued: optional(
+    time("The start of the certificate's validity period. Omitted if there is no certificate."),
+  ),
+  expires: optional(
+    time('When the certificate expires or expired. Omitted if there is no certificate.'),
+  ),
   revoked: optional(time('When an operator revoked the certificate that is still being served.')),
-  next_attempt: optional(time('When the next order or renewal is due. Omitted if the name is no longer needed.')),
+  next_attempt: optional(
+    time('When the next order or renewal is due. Omitted if the name is no longer needed.'),
+  ),
   explanation_url: optional(text('A page on which the CA explains its suggested renewal time.')),
   failures: integer('The number of consecutive failed attempts.'),
   last_error: optional(text('Why the last attempt failed, or why no attempt is being made.')),
@@ -42,11 +51,13 @@ export const certificateList = object('Certificates', 'The automatic certificate
   directory: optional(text("The CA's directory URL. Omitted if no port has `tls.acme`.")),
   account_url: optional(text("The URL of the cluster's ACME account, once it is registered.")),
   certificates: list('Sorted by name.', certificate),
-  delegations: optional(list('The required NS records. Omitted if `acme.dns.bind_addr` is not set.', delegation)),
+  delegations: optional(
+    list('The required NS records. Omitted if `acme.dns.bind_addr` is not set.', delegation),
+  ),
 })
 
-export type CertificateDocument = ValueOf<typeof certificate>
-export type CertificatesDocument = ValueOf<typeof certificateList>
+export type CertificateDocument = InferValue<typeof certificate>
+export type CertificatesDocument = InferValue<typeof certificateList>
 
 /** The reasons that a subscriber may give, with their codes (RFC 5280 §5.3.1). */
 export const REVOCATION_REASONS = {
@@ -58,22 +69,26 @@ export const REVOCATION_REASONS = {
 
 export type RevocationReason = keyof typeof REVOCATION_REASONS
 
-export const certificateRequested = object('CertificateRequested', 'A certificate order has been requested.', {
-  name: text('The host name. Use `GET /api/v1/certificates` to follow the order.'),
-  ...WRITTEN,
-})
+export const certificateRequested = object(
+  'CertificateRequested',
+  'A certificate order has been requested.',
+  {
+    name: text('The host name. Use `GET /api/v1/certificates` to follow the order.'),
+    ...WRITE_RESULT_PROPERTIES,
+  },
+)
 
 export const certificateRevoked = object(
   'CertificateRevoked',
   'The CA has revoked the certificate.',
   {
     name: text('The host name.'),
-    next: word(
+    next: stringEnum(
       '`renewal`: a replacement is being ordered. `removal`: the certificate is no longer ' +
         'needed and is deleted.',
       ['renewal', 'removal'],
     ),
-    ...WRITTEN,
+    ...WRITE_RESULT_PROPERTIES,
   },
 )
 
@@ -81,6 +96,6 @@ export const acmeAccount = object('AcmeAccount', "The cluster's new ACME account
   account_url: text('The account URL, as used in the `accounturi` parameter of a CAA record.'),
 })
 
-export type RequestedDocument = ValueOf<typeof certificateRequested>
-export type RevokedDocument = ValueOf<typeof certificateRevoked>
-export type AccountDocument = ValueOf<typeof acmeAccount>
+export type RequestedDocument = InferValue<typeof certificateRequested>
+export type RevokedDocument = InferValue<typeof certificateRevoked>
+export type AccountDocument = InferValue<typeof acmeAccount>

@@ -1,5 +1,5 @@
 import { ApiError, operation } from '../../admin/api/operation.ts'
-import { object, optional, text, word } from '../../admin/api/schema.ts'
+import { object, optional, text, stringEnum } from '../../admin/api/schema.ts'
 import {
   acmeAccount,
   type CertificatesDocument,
@@ -9,12 +9,12 @@ import {
   REVOCATION_REASONS,
   type RevocationReason,
 } from './certificate-documents.ts'
-import type { Levers } from './ordering/levers.ts'
+import type { CertificateAdmin } from './ordering/certificate-admin.ts'
 
-interface Source {
+interface CertificateContext {
   list(): CertificatesDocument
   /** Returns undefined if no port on this node has `tls.acme`. */
-  levers(): Levers | undefined
+  getAdminActions(): CertificateAdmin | undefined
 }
 
 const NO_ACME = new ApiError(409, 'no port of this node has tls.acme')
@@ -30,7 +30,7 @@ const listCertificates = operation({
   scope: 'read',
   summary: 'Lists the automatic certificates and the state of their orders.',
   response: certificateList,
-  respond: (source: Source) => source.list(),
+  respond: (context: CertificateContext) => context.list(),
 })
 
 const renewCertificate = operation({
@@ -41,11 +41,11 @@ const renewCertificate = operation({
   summary: 'Orders a certificate now, with a new key.',
   description:
     'Skips any backoff after a failure, and may exceed `acme.weekly_budget`. `warnings` ' +
-      'lists the CA rate limits that the order may hit.',
+    'lists the CA rate limits that the order may hit.',
   params,
   response: certificateRequested,
-  respond: async (source: Source, { params: { name } }) =>
-    source.levers()?.renew(listedName(name)) ?? NO_ACME,
+  respond: async (context: CertificateContext, { params: { name } }) =>
+    context.getAdminActions()?.renew(normalizeName(name)) ?? NO_ACME,
 })
 
 const revokeCertificate = operation({
@@ -58,7 +58,7 @@ const revokeCertificate = operation({
   params,
   body: object('CertificateRevocation', 'Why the certificate is revoked.', {
     reason: optional(
-      word(
+      stringEnum(
         'The revocation reason, which the CA publishes. Defaults to `unspecified`.',
         Object.keys(REVOCATION_REASONS) as RevocationReason[],
       ),
@@ -66,8 +66,8 @@ const revokeCertificate = operation({
   }),
   auditFields: ({ reason = 'unspecified' }) => ({ 'revocation-reason': reason }),
   response: certificateRevoked,
-  respond: async (source: Source, { params: { name }, body }) =>
-    source.levers()?.revoke(listedName(name), body.reason ?? 'unspecified') ?? NO_ACME,
+  respond: async (context: CertificateContext, { params: { name }, body }) =>
+    context.getAdminActions()?.revoke(normalizeName(name), body.reason ?? 'unspecified') ?? NO_ACME,
 })
 
 const replaceAcmeAccount = operation({
@@ -78,10 +78,11 @@ const replaceAcmeAccount = operation({
   summary: 'Registers a new ACME account to replace the current one.',
   description: 'Existing certificates stay in use. Failing names are retried immediately.',
   response: acmeAccount,
-  respond: async (source: Source) => source.levers()?.replaceAccount() ?? NO_ACME,
+  respond: async (context: CertificateContext) =>
+    context.getAdminActions()?.replaceAccount() ?? NO_ACME,
 })
 
-function listedName(name: string): string {
+function normalizeName(name: string): string {
   return name.toLowerCase().replace(/\.$/, '')
 }
 

@@ -1,5 +1,5 @@
-import { shaped } from '../../../std/shape.ts'
-import { hashOf } from '../../records/record.ts'
+import { shapeValidator } from '../../../std/shape.ts'
+import { sha256 } from '../../records/record.ts'
 import { defineRecordKind, type RecordKind } from '../../records/record-kind.ts'
 import type { ChallengeType } from './settings.ts'
 
@@ -12,7 +12,7 @@ export const NAMES_MAX = 10_000
  */
 export const CERTIFICATE = defineRecordKind({
   name: 'acme-certificate',
-  parse: shaped({
+  parse: shapeValidator({
     chain: 'text',
     key: 'text',
     directory: 'text',
@@ -39,7 +39,7 @@ export const CERTIFICATE = defineRecordKind({
  */
 export const REQUEST = defineRecordKind({
   name: 'acme-request',
-  parse: shaped({ id: 'text', certificate: 'text' }),
+  parse: shapeValidator({ id: 'text', certificate: 'text' }),
   budget: NAMES_MAX,
 })
 
@@ -49,7 +49,7 @@ export const REQUEST = defineRecordKind({
  */
 export const REVOCATION = defineRecordKind({
   name: 'acme-revocation',
-  parse: shaped({ revokedMs: 'integer' }),
+  parse: shapeValidator({ revokedMs: 'integer' }),
   budget: NAMES_MAX,
 })
 
@@ -61,7 +61,7 @@ export function certificateKey(name: string, certificate: StoredCertificate | un
 /** The response to a challenge that the CA is about to validate, keyed by `challengeKey`. */
 export const CHALLENGE = defineRecordKind({
   name: 'acme-challenge',
-  parse: shaped({ name: 'text', keyAuthorization: 'text' }),
+  parse: shapeValidator({ name: 'text', keyAuthorization: 'text' }),
   budget: 1_000,
 })
 
@@ -73,7 +73,7 @@ export function challengeKey(type: ChallengeType, subject: string): string {
 /** The private key of the cluster's ACME account, keyed by the hash of the CA's directory URL. */
 export const ACCOUNT = defineRecordKind({
   name: 'acme-account',
-  parse: shaped({
+  parse: shapeValidator({
     key: 'text',
     /** The account URL at the CA. Missing in records written by 0.3.0. */
     url: 'text?',
@@ -88,14 +88,14 @@ export const ACCOUNT = defineRecordKind({
 })
 
 /** Returns the key of the ACCOUNT record for a directory URL. */
-export function accountIdOf(directory: string): string {
-  return hashOf(directory).toString('hex')
+export function getAccountId(directory: string): string {
+  return sha256(directory).toString('hex')
 }
 
 /** The ordering state of one host name, keyed by that name. It lets any node resume the order. */
 export const PROGRESS = defineRecordKind({
   name: 'acme-progress',
-  parse: shaped({
+  parse: shapeValidator({
     directory: 'text',
     /** `notAfterMs` of the certificate that the next order replaces; 0 if there is none. */
     replacesMs: 'integer',
@@ -147,4 +147,4 @@ type ValueOf<Kind> = Kind extends RecordKind<infer Value> ? Value : never
 
 export type StoredCertificate = ValueOf<typeof CERTIFICATE>
 export type StoredAccount = ValueOf<typeof ACCOUNT>
-export type Progress = ValueOf<typeof PROGRESS>
+export type OrderProgress = ValueOf<typeof PROGRESS>

@@ -2,7 +2,7 @@ import type { CertificatePair, CertificateSource } from '../../../net/tls/server
 import { recordHandler } from '../../records/record-kind.ts'
 import type { RecordStore } from '../../records/record-store.ts'
 import type { FeatureParts } from '../feature.ts'
-import { alpnCertificate, selfSigned } from './protocol/x509.ts'
+import { createAlpnCertificate, createSelfSigned } from './protocol/x509.ts'
 import { CERTIFICATE, CHALLENGE, challengeKey } from './records.ts'
 
 const ALPN_PREFIX = challengeKey('tls-alpn-01', '')
@@ -16,38 +16,40 @@ const HTTP_PREFIX = challengeKey('http-01', '')
  * keyed by the record's value. Entries are freed with their records, so the record limits also
  * bound the cache.
  */
-export function serving(records: Pick<RecordStore, 'get'>) {
+export function createCertificateServing(records: Pick<RecordStore, 'get'>) {
   const pendingAlpn = new Set<string>()
   const pendingHttp = new Map<string, { readonly name: string }>()
-  const pairs = new WeakMap<object, CertificatePair>()
+  const pairCache = new WeakMap<object, CertificatePair>()
 
-  const pairOf = (value: object, make: () => CertificatePair): CertificatePair => {
-    const pair = pairs.get(value) ?? make()
-    pairs.set(value, pair)
+  const getCachedPair = (value: object, create: () => CertificatePair): CertificatePair => {
+    const pair = pairCache.get(value) ?? create()
+    pairCache.set(value, pair)
     return pair
   }
-  const validFor = (name: string) => {
+  const findValidCertificate = (name: string) => {
     const value = records.get(CERTIFICATE, name)?.value
     return value !== undefined && value.notAfterMs > Date.now() ? value : undefined
   }
   // A CA that follows an http-01 redirect to HTTPS needs the TLS handshake to succeed, but does not
   // verify the certificate.
-  const standInFor = (name: string) => {
+  const getPlaceholderCertificate = (name: string) => {
     const value = [...pendingHttp.values()].find((challenge) => challenge.name === name)
-    return value && pairOf(value, () => selfSigned(name))
+    return value && getCachedPair(value, () => createSelfSigned(name))
   }
 
   const parts: Pick<FeatureParts, 'challenges'> & { certificateFor: CertificateSource } = {
     certificateFor: (name) => {
-      const value = validFor(name) ?? validFor(name.replace(/^[^.]+/, '*'))
-      if (value === undefined) return standInFor(name)
-      return pairOf(value, () => ({ cert: value.chain, key: value.key }))
+      const value = findValidCertificate(name) ?? findValidCertificate(name.replace(/^[^.]+/, '*'))
+      if (value === undefined) return getPlaceholderCertificate(name)
+      return getCachedPair(value, () => ({ cert: value.chain, key: value.key }))
     },
     challenges: {
       isPending: () => pendingAlpn.size > 0,
-      certificateOf: (name) => {
+      getCertificate: (name) => {
         const value = records.get(CHALLENGE, challengeKey('tls-alpn-01', name))?.value
-        return value && pairOf(value, () => alpnCertificate(name, value.keyAuthorization))
+        return (
+          value && getCachedPair(value, () => createAlpnCertificate(name, value.keyAuthorization))
+        )
       },
       keyAuthorizationOf: (name, token) => {
         const value = records.get(CHALLENGE, challengeKey('http-01', token))?.value

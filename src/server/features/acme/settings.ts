@@ -3,8 +3,8 @@ import { orFile, path } from '../../../config/schema/file-fields.ts'
 import { duration, integer } from '../../../config/schema/number-fields.ts'
 import { list, section, type ConfigOf, type Diagnostic } from '../../../config/schema/section.ts'
 import { address, choice, secret, text, url } from '../../../config/schema/text-fields.ts'
-import { unusableAuthorities } from '../../../net/tls/settings.ts'
-import { hostNameOf } from '../../../std/host-name.ts'
+import { checkCaFile } from '../../../net/tls/settings.ts'
+import { normalizeHost } from '../../../std/host-name.ts'
 import type { Delegation } from './name-server/challenge-zones.ts'
 import { errorCode } from '../../../std/errors.ts'
 
@@ -30,7 +30,11 @@ const rfc2136Section = section(
     }),
     ...orFile(
       'keySecret',
-      secret({ ifEmpty: 'harmless', followsFile: true, help: 'Secret of the TSIG key, in base64.' }),
+      secret({
+        ifEmpty: 'harmless',
+        followsFile: true,
+        help: 'Secret of the TSIG key, in base64.',
+      }),
     ),
   },
   {
@@ -55,8 +59,8 @@ const rfc2136Section = section(
  */
 const DOMAIN = /^(?=.{1,237}$)([a-z\d-]{1,63}\.)+(?!\d+$)[a-z\d-]{1,63}$/
 
-function domainMistake(name: string): string | undefined {
-  return DOMAIN.test(hostNameOf(name)) && !name.includes(':')
+function validateDomain(name: string): string | undefined {
+  return DOMAIN.test(normalizeHost(name)) && !name.includes(':')
     ? undefined
     : `${name} is not a domain such as piko.example.com`
 }
@@ -67,25 +71,25 @@ const dnsSection = section(
       ifEmpty: 'harmless',
       help:
         'Listen address (UDP and TCP) of the built-in name server for dns-01, such as :53. ' +
-          'An NS record must delegate _acme-challenge.<domain> to the nodes.',
+        'An NS record must delegate _acme-challenge.<domain> to the nodes.',
     }),
     domains: list({
       ifEmpty: 'harmless',
       reload: true,
-      of: text({ ifEmpty: 'harmless', check: domainMistake, help: 'A domain.' }),
+      of: text({ ifEmpty: 'harmless', check: validateDomain, help: 'A domain.' }),
       help:
         'With bind_addr: the domains that are delegated to the nodes. Defaults to the base ' +
-          'domain of the wildcard in proxy.public_url. Other domains get one certificate per ' +
-          'host name.',
+        'domain of the wildcard in proxy.public_url. Other domains get one certificate per ' +
+        'host name.',
     }),
     nameServer: text({
       ifEmpty: 'harmless',
       reload: true,
-      check: (name) => (name === '' ? undefined : domainMistake(name)),
+      check: (name) => (name === '' ? undefined : validateDomain(name)),
       help:
         'With bind_addr: the host that the NS records point to. Defaults to the base domain ' +
-          'of the wildcard in proxy.public_url, or else the first entry of domains. Must not ' +
-          'be a CNAME.',
+        'of the wildcard in proxy.public_url, or else the first entry of domains. Must not ' +
+        'be a CNAME.',
     }),
     hook: path({
       ifEmpty: 'harmless',
@@ -98,7 +102,7 @@ const dnsSection = section(
         name === '' || DNS_NAME.test(name) ? undefined : 'target is not a DNS name',
       help:
         'The name at which hook or rfc2136 creates the TXT records, if your _acme-challenge ' +
-          'names are CNAMEs that point to it.',
+        'names are CNAMEs that point to it.',
     }),
     delayMs: duration({
       default: '30s',
@@ -107,9 +111,10 @@ const dnsSection = section(
     }),
   },
   {
-    help: 'How Piko creates the DNS records for dns-01 challenges. Required for wildcard ' +
+    help:
+      'How Piko creates the DNS records for dns-01 challenges. Required for wildcard ' +
       'certificates.',
-    checkFiles: ({ hook }) => unusableHook(hook),
+    checkFiles: ({ hook }) => validateHook(hook),
     *check({ hook, rfc2136, target }) {
       if (target !== '' && hook === '' && rfc2136.server === undefined) {
         yield { at: 'target', text: 'target needs hook or rfc2136' }
@@ -119,7 +124,7 @@ const dnsSection = section(
   },
 )
 
-function* unusableHook(hook: string): Generator<Diagnostic> {
+function* validateHook(hook: string): Generator<Diagnostic> {
   if (hook === '') return
   try {
     if (!statSync(hook).isFile()) yield { at: 'hook', text: `the hook ${hook} is not a file` }
@@ -135,7 +140,11 @@ const externalAccountSection = section(
     keyId: text({ ifEmpty: 'harmless', help: 'The key ID provided by the CA.' }),
     ...orFile(
       'hmacKey',
-      secret({ ifEmpty: 'harmless', followsFile: true, help: 'The HMAC key provided by the CA, in base64url.' }),
+      secret({
+        ifEmpty: 'harmless',
+        followsFile: true,
+        help: 'The HMAC key provided by the CA, in base64url.',
+      }),
     ),
   },
   {
@@ -169,7 +178,7 @@ export const acmeSection = section(
       ifEmpty: 'harmless',
       help:
         "PEM file with the root CAs used to verify the ACME server's certificate, instead of " +
-          'the Node.js and system trust stores.',
+        'the Node.js and system trust stores.',
     }),
     externalAccount: externalAccountSection,
     challenges: list({
@@ -177,21 +186,21 @@ export const acmeSection = section(
       of: choice(CHALLENGE_TYPES, { help: 'A challenge type.' }),
       help:
         'The challenge types used to prove control of a name; after a failure Piko tries the ' +
-          'next. Defaults to dns-01 if dns is set (tried last with dns.bind_addr), ' +
-          'tls-alpn-01, and http-01 if proxy.redirect_addr is set.',
+        'next. Defaults to dns-01 if dns is set (tried last with dns.bind_addr), ' +
+        'tls-alpn-01, and http-01 if proxy.redirect_addr is set.',
     }),
     dns: dnsSection,
     profile: text({
       ifEmpty: 'harmless',
       help:
         "The certificate profile, one of those listed in the directory, such as Let's " +
-          "Encrypt's tlsserver or shortlived. By default the CA chooses.",
+        "Encrypt's tlsserver or shortlived. By default the CA chooses.",
     }),
     preferredChain: text({
       ifEmpty: 'harmless',
       help:
         'Common name of the preferred root certificate, such as ISRG Root X2. If the CA ' +
-          'offers no chain to that root, Piko uses the default chain.',
+        'offers no chain to that root, Piko uses the default chain.',
     }),
     weeklyBudget: integer({
       default: 40,
@@ -199,12 +208,14 @@ export const acmeSection = section(
       max: 100_000,
       help:
         'Maximum number of new names per domain that get a certificate within 7 days; ' +
-          "further endpoint names are deferred. Let's Encrypt allows 50. Renewals do not count.",
+        "further endpoint names are deferred. Let's Encrypt allows 50. Renewals do not count.",
     }),
   },
   {
-    help: 'Automatic certificates (ACME) for the ports with tls.acme. Must be the same on all nodes.',
-    checkFiles: ({ rootCas }) => unusableAuthorities(rootCas, 'root_cas'),
+    help:
+      'Automatic certificates (ACME) for the ports with ' +
+      'tls.acme. Must be the same on all nodes.',
+    checkFiles: ({ rootCas }) => checkCaFile(rootCas, 'root_cas'),
     *check({ directory, challenges, dns }) {
       if (directory === '') yield { at: 'directory', text: 'missing directory' }
       if (challenges.includes('dns-01') && !hasDns(dns)) {
@@ -222,12 +233,12 @@ export const acmeSection = section(
 
 export type AcmeDnsConfig = ConfigOf<typeof dnsSection>
 
-type Ports = Readonly<
+type PortSettings = Readonly<
   Record<'proxy' | 'upstream' | 'admin', { readonly tls: { readonly acme: boolean } }>
 >
 
 /** Whether any port on the node uses automatic certificates. */
-export function usesAcme({ proxy, upstream, admin }: Ports): boolean {
+export function usesAcme({ proxy, upstream, admin }: PortSettings): boolean {
   return proxy.tls.acme || upstream.tls.acme || admin.tls.acme
 }
 
@@ -239,19 +250,19 @@ function hasDns({ bindAddr, hook, rfc2136 }: AcmeDnsConfig): boolean {
  * Returns the domains delegated to the built-in name server, or undefined if the server is disabled
  * or there is no domain.
  */
-export function delegationOf({ acme, proxy }: NodeSettings): Delegation | undefined {
+export function getDelegation({ acme, proxy }: NodeSettings): Delegation | undefined {
   if (acme.dns.bindAddr === undefined) return undefined
-  const host = URL.canParse(proxy.publicUrl) ? hostNameOf(new URL(proxy.publicUrl).hostname) : ''
-  const usual = host.startsWith('*.') && DOMAIN.test(host.slice(2)) ? [host.slice(2)] : []
-  const domains = acme.dns.domains.length > 0 ? acme.dns.domains.map(hostNameOf) : usual
-  const [first] = [...usual, ...domains]
+  const host = URL.canParse(proxy.publicUrl) ? normalizeHost(new URL(proxy.publicUrl).hostname) : ''
+  const defaultDomains = host.startsWith('*.') && DOMAIN.test(host.slice(2)) ? [host.slice(2)] : []
+  const domains = acme.dns.domains.length > 0 ? acme.dns.domains.map(normalizeHost) : defaultDomains
+  const [first] = [...defaultDomains, ...domains]
   if (first === undefined) return undefined
-  return { domains: [...new Set(domains)], nameServer: hostNameOf(acme.dns.nameServer) || first }
+  return { domains: [...new Set(domains)], nameServer: normalizeHost(acme.dns.nameServer) || first }
 }
 
 /** Whether the node can publish the dns-01 TXT record for a host name or wildcard. */
 export function canPublishTxt(config: NodeSettings, name: string): boolean {
-  const domains = delegationOf(config)?.domains
+  const domains = getDelegation(config)?.domains
   return domains?.includes(name.replace(/^\*\./, '')) ?? hasDns(config.acme.dns)
 }
 
@@ -267,10 +278,10 @@ interface NodeSettings {
 }
 
 /** Validates the settings outside the `acme` section that automatic certificates depend on. */
-export function* acmeMistakes(config: Ports & NodeSettings): Generator<Diagnostic> {
-  if (config.acme.dns.bindAddr !== undefined && delegationOf(config) === undefined) {
-    const needs = 'acme.dns.domains, or a proxy.public_url with *'
-    yield { at: 'acme', text: `acme.dns.bind_addr needs ${needs}` }
+export function* validateAcme(config: PortSettings & NodeSettings): Generator<Diagnostic> {
+  if (config.acme.dns.bindAddr !== undefined && getDelegation(config) === undefined) {
+    const requirement = 'acme.dns.domains, or a proxy.public_url with *'
+    yield { at: 'acme', text: `acme.dns.bind_addr needs ${requirement}` }
   }
   if (!usesAcme(config)) return
   const { stateDir, stateUrl, cluster } = config

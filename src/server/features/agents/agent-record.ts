@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import type { Grant } from '../../../auth/grant.ts'
-import { shaped } from '../../../std/shape.ts'
+import { shapeValidator } from '../../../std/shape.ts'
 import { defineRecordKind } from '../../records/record-kind.ts'
 import type { RecordStore } from '../../records/record-store.ts'
 
@@ -21,7 +21,7 @@ export type AgentState = (typeof AGENT_STATES)[number]
  * Clearing wins over a removal; otherwise a late removal of the old agent would overwrite an agent
  * that has since enrolled under the same name.
  */
-export const STEPS = { approve: 1, reenroll: 1, remove: 30, clear: 1_000 } as const
+export const VERSION_STEPS = { approve: 1, reenroll: 1, remove: 30, clear: 1_000 } as const
 
 /** The reasons why an agent may be waiting for approval. */
 export const WAITING_CAUSES = ['new', 'reimaged', 'forgotten'] as const
@@ -30,7 +30,7 @@ export const WAITING_CAUSES = ['new', 'reimaged', 'forgotten'] as const
  * The details shown to an operator for an agent awaiting approval. They are stored here because a
  * pending agent has no tunnel to report them.
  */
-export interface Waiting {
+export interface PendingApproval {
   readonly cause: (typeof WAITING_CAUSES)[number]
   readonly address: string
   readonly platform: string
@@ -55,7 +55,7 @@ export interface AgentRecord {
   /** The patterns shared by all agents of the same join key. Only those also in `listen` apply. */
   readonly shared?: readonly string[] | undefined
   /** Set while the agent is pending. 0.3.0 nodes do not set it. */
-  readonly waiting?: Waiting | undefined
+  readonly waiting?: PendingApproval | undefined
   readonly joinKeyId: string
   readonly enrolledAtMs: number
   /**
@@ -72,7 +72,7 @@ export interface AgentName {
   readonly name: string
 }
 
-const parseShape = shaped({
+const parseShape = shapeValidator({
   publicKey: 'text',
   state: 'text',
   labels: 'object',
@@ -84,7 +84,7 @@ const parseShape = shaped({
   tenantIncarnation: 'text?',
 })
 
-const parseWaiting = shaped({
+const parsePendingApproval = shapeValidator({
   cause: 'text',
   address: 'text',
   platform: 'text',
@@ -102,12 +102,12 @@ export const AGENT = defineRecordKind<AgentRecord>({
     const isValid =
       agent !== undefined &&
       AGENT_STATES.some((state) => state === agent.state) &&
-      (agent.waiting === undefined || parseWaiting(agent.waiting) !== undefined) &&
-      areTexts([...agent.listen, ...(agent.shared ?? []), ...Object.values(agent.labels)])
+      (agent.waiting === undefined || parsePendingApproval(agent.waiting) !== undefined) &&
+      areStrings([...agent.listen, ...(agent.shared ?? []), ...Object.values(agent.labels)])
     return isValid ? (agent as AgentRecord) : undefined
   },
   budget: 200_000,
-  tenantOf,
+  getTenantId,
 })
 
 /**
@@ -116,7 +116,7 @@ export const AGENT = defineRecordKind<AgentRecord>({
  */
 type AgentChange = Pick<AgentRecord, 'labels' | 'listen' | 'enrolledAtMs'>
 
-const parseChange = shaped({ labels: 'object', listen: 'list', enrolledAtMs: 'integer' })
+const parseChange = shapeValidator({ labels: 'object', listen: 'list', enrolledAtMs: 'integer' })
 
 /**
  * Operator changes to agents, keyed by `agentKey`. They are separate records so that no number of
@@ -126,11 +126,11 @@ export const AGENT_CHANGE = defineRecordKind<AgentChange>({
   name: 'agent-change',
   parse: (value) => {
     const change = parseChange(value)
-    const isValid = change && areTexts([...change.listen, ...Object.values(change.labels)])
+    const isValid = change && areStrings([...change.listen, ...Object.values(change.labels)])
     return isValid === true ? (change as AgentChange) : undefined
   },
   budget: AGENT.budget,
-  tenantOf,
+  getTenantId,
 })
 
 /**
@@ -145,7 +145,7 @@ export interface Candidate {
   readonly presented?: string | undefined
 }
 
-const parseCandidate = shaped({ agent: 'object', replaces: 'text?', presented: 'text?' })
+const parseCandidate = shapeValidator({ agent: 'object', replaces: 'text?', presented: 'text?' })
 
 /**
  * The waiting list of re-imaged agents and of agents that the cluster has forgotten, keyed by
@@ -156,13 +156,13 @@ export const CANDIDATE = defineRecordKind<Candidate>({
   name: 'agent-candidate',
   parse: (value) => (AGENT.parse(parseCandidate(value)?.agent) ? (value as Candidate) : undefined),
   budget: 1_000,
-  tenantOf,
+  getTenantId,
 })
 
-type Records = Pick<RecordStore, 'get'>
+type RecordReader = Pick<RecordStore, 'get'>
 
 /** Returns the enrolled agent for an `agentKey`, with its current labels and patterns. */
-export function agentOf(records: Records, key: string): AgentRecord | undefined {
+export function getAgentRecord(records: RecordReader, key: string): AgentRecord | undefined {
   const agent = records.get(AGENT, key)?.value
   const change = records.get(AGENT_CHANGE, key)?.value
   // Ignore a change left over from an earlier agent with the same name.
@@ -174,7 +174,7 @@ export function agentOf(records: Records, key: string): AgentRecord | undefined 
  * Returns the candidate for a name, unless the name has been enrolled, removed or cleared since the
  * request.
  */
-export function candidateOf(records: Records, key: string): Candidate | undefined {
+export function getCandidate(records: RecordReader, key: string): Candidate | undefined {
   const candidate = records.get(CANDIDATE, key)?.value
   if (candidate === undefined) return undefined
   const agent = records.get(AGENT, key)?.value
@@ -183,7 +183,7 @@ export function candidateOf(records: Records, key: string): Candidate | undefine
 }
 
 /** Returns the patterns that an agent shares with the other agents of its join key. */
-export function sharedOf({ listen, shared = [] }: AgentRecord): readonly string[] {
+export function getSharedPatterns({ listen, shared = [] }: AgentRecord): readonly string[] {
   return shared.filter((pattern) => listen.includes(pattern))
 }
 
@@ -195,11 +195,11 @@ export function keyFingerprint(publicKey: string): string {
   return createHash('sha256').update(publicKey, 'base64url').digest('hex').slice(0, 32)
 }
 
-export function areTexts(values: readonly unknown[]): values is readonly string[] {
+export function areStrings(values: readonly unknown[]): values is readonly string[] {
   return values.every((value) => typeof value === 'string')
 }
 
-function tenantOf(key: string): string {
+function getTenantId(key: string): string {
   return splitAgentKey(key).tenantId
 }
 
@@ -212,15 +212,15 @@ export function agentKey({ tenantId, name }: AgentName): string {
 }
 
 export function splitAgentKey(key: string): AgentName {
-  const at = key.indexOf('/')
-  return { tenantId: key.slice(0, Math.max(0, at)), name: key.slice(at + 1) }
+  const slashIndex = key.indexOf('/')
+  return { tenantId: key.slice(0, Math.max(0, slashIndex)), name: key.slice(slashIndex + 1) }
 }
 
 /**
  * Returns the enrolled agent whose token produced this grant, or undefined for any other kind of
  * token.
  */
-export function enrolledAgentOf(grant: Grant | undefined): AgentName | undefined {
+export function getEnrolledAgent(grant: Grant | undefined): AgentName | undefined {
   if (grant?.agentPublicKey === undefined) return undefined
   return { tenantId: grant.tenantId ?? '', name: grant.subject ?? '' }
 }

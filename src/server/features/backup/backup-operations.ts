@@ -1,4 +1,4 @@
-import { WRITTEN } from '../../admin/api/members.ts'
+import { WRITE_RESULT_PROPERTIES } from '../../admin/api/property-schemas.ts'
 import { type ApiError, operation } from '../../admin/api/operation.ts'
 import {
   flag,
@@ -7,41 +7,53 @@ import {
   mayBeEmpty,
   object,
   optional,
-  table,
+  dictionary,
   text,
-  type ValueOf,
+  type InferValue,
 } from '../../admin/api/schema.ts'
 
-const record = table('A record and its version. Treat it as opaque.', { json: {} })
+const record = dictionary('A record and its version. Treat it as opaque.', { json: {} })
 
 const exported = object('ExportedRecords', 'A page of replicated records.', {
   records: list('Up to about 1 MiB of records. A page other than the last may be empty.', record),
-  withheld: optional(integer('The number of records omitted because they contain private keys and no `seal_key` was given.')),
+  withheld: optional(
+    integer(
+      'The number of records omitted because they contain private ' +
+        'keys and no `seal_key` was given.',
+    ),
+  ),
   sealed: optional(
     text(
       'The records that contain private keys, encrypted. Base64 of a 12-byte nonce, the JSON ' +
         'array encrypted with AES-256-GCM using `seal_key`, and the 16-byte tag.',
     ),
   ),
-  next: optional(text('The `cursor` for the next page, valid on any node. Absent on the last page.')),
+  next: optional(
+    text('The `cursor` for the next page, valid on any node. Absent on the last page.'),
+  ),
 })
 
 const imported = object('ImportedRecords', 'The result of an import.', {
   restored: integer('The number of records written.'),
   unchanged: integer('The number of records that the cluster already had.'),
   changed_since: integer('The number of records skipped because the cluster has a newer version.'),
-  deleted_since: integer('The number of records skipped because they were deleted after the backup.'),
+  deleted_since: integer(
+    'The number of records skipped because they were deleted after the backup.',
+  ),
   expired: integer('The number of records skipped because they have expired.'),
   unknown_kinds: list('Record kinds that this node stores but does not enforce.', text('A kind.')),
-  ...WRITTEN,
+  ...WRITE_RESULT_PROPERTIES,
 })
 
-export type ExportedDocument = ValueOf<typeof exported>
-export type ImportedDocument = ValueOf<typeof imported>
+export type ExportedDocument = InferValue<typeof exported>
+export type ImportedDocument = InferValue<typeof imported>
 
-interface Source {
+interface BackupService {
   exportPage(after?: string, sealKey?: string): Promise<ExportedDocument | ApiError>
-  importBatch(sent: readonly unknown[], overwrites: boolean): Promise<ImportedDocument | ApiError>
+  importBatch(
+    rawRecords: readonly unknown[],
+    overwrites: boolean,
+  ): Promise<ImportedDocument | ApiError>
 }
 
 const exportRecords = operation({
@@ -52,9 +64,11 @@ const exportRecords = operation({
   summary: 'Exports a page of the active replicated records, for a backup.',
   description:
     'The response contains tenant keys in plaintext. `piko admin export` encrypts them with ' +
-      'a passphrase.',
+    'a passphrase.',
   body: object('ExportRequest', 'Selects the page to export.', {
-    cursor: optional(mayBeEmpty(text('The `next` value from the previous response.', { maxLength: 1_024 }))),
+    cursor: optional(
+      mayBeEmpty(text('The `next` value from the previous response.', { maxLength: 1_024 })),
+    ),
     seal_key: optional(
       mayBeEmpty(
         text('A hex-encoded 32-byte random key, used to encrypt certificate private keys.', {
@@ -65,7 +79,8 @@ const exportRecords = operation({
   }),
   auditFields: ({ cursor }) => ({ page: cursor === undefined ? 'first' : 'further' }),
   response: exported,
-  respond: async (source: Source, { body }) => source.exportPage(body.cursor, body.seal_key),
+  respond: async (service: BackupService, { body }) =>
+    service.exportPage(body.cursor, body.seal_key),
 })
 
 const importRecords = operation({
@@ -76,18 +91,22 @@ const importRecords = operation({
   summary: 'Restores records from a backup.',
   description:
     'If a record already exists, the newer version wins. Nothing is deleted, and the request ' +
-      'is idempotent. If any record is malformed, nothing is imported.',
+    'is idempotent. If any record is malformed, nothing is imported.',
   body: object('ImportRequest', 'A batch of records from a backup.', {
-    records: mayBeEmpty(list('The records to import. The request body is limited to 512 KiB.', record)),
-    overwrite: optional(flag('Whether to also overwrite records that were changed or deleted after the backup.')),
+    records: mayBeEmpty(
+      list('The records to import. The request body is limited to 512 KiB.', record),
+    ),
+    overwrite: optional(
+      flag('Whether to also overwrite records that were changed or deleted after the backup.'),
+    ),
   }),
   auditFields: ({ records, overwrite = false }) => ({
     records: String(records.length),
     overwrite: String(overwrite),
   }),
   response: imported,
-  respond: async (source: Source, { body }) =>
-    source.importBatch(body.records, body.overwrite ?? false),
+  respond: async (service: BackupService, { body }) =>
+    service.importBatch(body.records, body.overwrite ?? false),
 })
 
 export const BACKUP_OPERATIONS = [exportRecords, importRecords]

@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { ApiError } from '../../admin/api/operation.ts'
 import { RECORD_BYTES_MAX } from '../../records/record-set.ts'
-import { idOf, type SharedRecord } from '../../records/record.ts'
+import { formatRecordId, type SharedRecord } from '../../records/record.ts'
 import { sealRecords } from '../../records/sealed-records.ts'
 import { definePrimaryFeature, type NodeServices } from '../feature.ts'
 import {
@@ -16,7 +16,7 @@ const PAGE_BYTES = 1024 * 1024
 /** How many IDs to index, or to look up for a page, before yielding to the event loop. */
 const IDS_MAX = 5_000
 /** How long the sorted index is cached after the last page was requested. */
-const ORDER_KEPT_MS = 60_000
+const INDEX_TTL_MS = 60_000
 
 /**
  * Exports and imports records of all kinds in batches. The client stores and encrypts the backup.
@@ -29,14 +29,14 @@ class Backup {
    * The sorted index, which exists only during an export. Once `filled` resolves, it contains the
    * ID of every record that has a value.
    */
-  private sorted:
+  private index:
     | { readonly order: RecordOrder; readonly filled: Promise<void>; readonly end: NodeJS.Timeout }
     | undefined
 
   constructor(node: NodeServices) {
     this.node = node
-    node.records.follow((records) => {
-      if (this.sorted !== undefined) addTo(this.sorted.order, records)
+    node.records.subscribe((records) => {
+      if (this.index !== undefined) addToIndex(this.index.order, records)
     })
   }
 
@@ -53,68 +53,76 @@ class Backup {
     const records: SharedRecord[] = []
     let [byteLength, count] = [0, 0]
     for (const id of (await this.order()).after(after)) {
-      const record = this.node.records.inForce(id)
+      const record = this.node.records.getActive(id)
       if (record !== undefined) {
         records.push(record)
         byteLength += Buffer.byteLength(JSON.stringify(record))
       }
       if (byteLength >= PAGE_BYTES || ++count === IDS_MAX) {
-        return { ...this.pageOf(records, sealKey), next: idOf(id) }
+        return { ...this.buildPage(records, sealKey), next: formatRecordId(id) }
       }
     }
-    return this.pageOf(records, sealKey)
+    return this.buildPage(records, sealKey)
   }
 
   async importBatch(
-    sent: readonly unknown[],
+    rawRecords: readonly unknown[],
     overwrites: boolean,
   ): Promise<ImportedDocument | ApiError> {
     if (!this.hasJoined) return new ApiError(503, STARTING)
     const { records: store } = this.node
     // Clamp version counters to the current time. Later writes increment the highest counter, so a
     // backup file must not be able to exhaust the range.
-    const records = this.read(sent, Date.now())
+    const records = this.parseRecords(rawRecords, Date.now())
     if (records instanceof ApiError) return records
-    const { records: taken, skipped, ...written } = await store.restore(records, overwrites)
-    const known = new Set(store.readings().kinds.map(({ kind }) => kind))
+    const { records: restored, skipped, ...written } = await store.restore(records, overwrites)
+    const knownKinds = new Set(store.getStats().kinds.map(({ kind }) => kind))
     return {
-      restored: taken.length,
+      restored: restored.length,
       unchanged: skipped.unchanged,
       changed_since: skipped.changed,
       deleted_since: skipped.deleted,
       expired: skipped.expired,
-      unknown_kinds: [...new Set(records.map(({ kind }) => kind))].filter((one) => !known.has(one)),
+      unknown_kinds: [...new Set(records.map(({ kind }) => kind))].filter(
+        (kind) => !knownKinds.has(kind),
+      ),
       ...written,
     }
   }
 
   private async order(): Promise<RecordOrder> {
-    if (this.sorted === undefined) {
+    if (this.index === undefined) {
       const order = new RecordOrder()
-      const end = setTimeout(() => (this.sorted = undefined), ORDER_KEPT_MS).unref()
-      this.sorted = { order, filled: fill(order, this.node.records.all()), end }
+      const end = setTimeout(() => (this.index = undefined), INDEX_TTL_MS).unref()
+      this.index = { order, filled: buildIndex(order, this.node.records.all()), end }
     }
-    const { order, filled, end } = this.sorted
+    const { order, filled, end } = this.index
     end.refresh()
     await filled
     return order
   }
 
-  private pageOf(all: readonly SharedRecord[], sealKey: string | undefined): ExportedDocument {
+  private buildPage(
+    pageRecords: readonly SharedRecord[],
+    sealKey: string | undefined,
+  ): ExportedDocument {
     const { records: store } = this.node
-    const hidden = all.filter((one) => store.hasPrivateKeys(one))
+    const privateRecords = pageRecords.filter((record) => store.hasPrivateKeys(record))
     const records = Array.from(
-      all.filter((one) => !store.hasPrivateKeys(one)),
-      (one) => ({ ...one }),
+      pageRecords.filter((record) => !store.hasPrivateKeys(record)),
+      (record) => ({ ...record }),
     )
-    if (hidden.length === 0) return { records }
-    if (sealKey === undefined) return { records, withheld: hidden.length }
-    return { records, sealed: sealRecords(hidden, sealKey) }
+    if (privateRecords.length === 0) return { records }
+    if (sealKey === undefined) return { records, withheld: privateRecords.length }
+    return { records, sealed: sealRecords(privateRecords, sealKey) }
   }
 
-  private read(sent: readonly unknown[], counterMax: number): SharedRecord[] | ApiError {
+  private parseRecords(
+    rawRecords: readonly unknown[],
+    counterMax: number,
+  ): SharedRecord[] | ApiError {
     const records: SharedRecord[] = []
-    for (const [index, item] of sent.entries()) {
+    for (const [index, item] of rawRecords.entries()) {
       const record = this.node.records.parse(item)
       if (record?.value === undefined) return new ApiError(400, `records[${index}] is malformed`)
       if (Buffer.byteLength(JSON.stringify(record.value)) > RECORD_BYTES_MAX) {
@@ -126,14 +134,14 @@ class Backup {
   }
 }
 
-async function fill(order: RecordOrder, records: readonly SharedRecord[]): Promise<void> {
-  for (let at = 0; at < records.length; at += IDS_MAX) {
+async function buildIndex(order: RecordOrder, records: readonly SharedRecord[]): Promise<void> {
+  for (let offset = 0; offset < records.length; offset += IDS_MAX) {
     await nextTurn()
-    addTo(order, records.slice(at, at + IDS_MAX))
+    addToIndex(order, records.slice(offset, offset + IDS_MAX))
   }
 }
 
-function addTo(order: RecordOrder, records: readonly SharedRecord[]): void {
+function addToIndex(order: RecordOrder, records: readonly SharedRecord[]): void {
   for (const record of records) if (record.value !== undefined) order.add(record)
 }
 

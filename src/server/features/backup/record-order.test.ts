@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { idOf } from '../../records/record.ts'
+import { formatRecordId } from '../../records/record.ts'
 import { RecordOrder } from './record-order.ts'
 
 const id = fc.record({
@@ -13,13 +13,15 @@ const id = fc.record({
 
 test('RecordOrder: yields the same IDs after any cursor as sorting the formatted IDs', () => {
   const ids = fc.array(id, { maxLength: 2_000, size: 'max' })
-  const cursor = fc.oneof(id.map(idOf), fc.constantFrom('', 'agent', 'b', 'z'))
+  const cursor = fc.oneof(id.map(formatRecordId), fc.constantFrom('', 'agent', 'b', 'z'))
   const property = fc.property(ids, cursor, (added, other) => {
     const order = new RecordOrder()
     for (const one of [...added, ...added]) order.add(one)
-    const sorted = [...new Set(added.map(idOf))].toSorted()
+    const sorted = [...new Set(added.map(formatRecordId))].toSorted()
     for (const after of ['', other, ...sorted.filter((_, at) => at % 256 === 255)]) {
-      expect(Array.from(order.after(after), idOf)).toEqual(sorted.filter((one) => one > after))
+      expect(Array.from(order.after(after), formatRecordId)).toEqual(
+        sorted.filter((one) => one > after),
+      )
     }
   })
   fc.assert(property, { numRuns: 15 })

@@ -1,7 +1,7 @@
 import type { RecordId } from '../../records/record.ts'
 
 /** A chunk is split when it reaches this length, which keeps insertions cheap. */
-const RUN_MAX = 512
+const CHUNK_MAX = 512
 
 /**
  * A sorted set of record IDs, ordered by `formatRecordId`. The order is the same on every node and
@@ -10,39 +10,46 @@ const RUN_MAX = 512
  *     chunks   [ a  c  d ] [ f  g ] [ k  m  p ]      each is sorted and non-empty
  */
 export class RecordOrder {
-  private readonly runs: RecordId[][] = []
+  private readonly chunks: RecordId[][] = []
 
   /** Inserts an ID. Does nothing if it is already present. */
   add(id: RecordId): void {
-    const { runs } = this
-    const [at, place] = this.placeAfter(id)
-    const run = runs[at]
-    if (run === undefined) return void runs.push([id])
-    if (place > 0 && !isBefore(run[place - 1] as RecordId, id)) return
-    run.splice(place, 0, id)
-    if (run.length === RUN_MAX) runs.splice(at + 1, 0, run.splice(RUN_MAX / 2))
+    const { chunks } = this
+    const [chunkIndex, position] = this.findPositionAfter(id)
+    const chunk = chunks[chunkIndex]
+    if (chunk === undefined) return void chunks.push([id])
+    if (position > 0 && !isBefore(chunk[position - 1] as RecordId, id)) return
+    chunk.splice(position, 0, id)
+    if (chunk.length === CHUNK_MAX) chunks.splice(chunkIndex + 1, 0, chunk.splice(CHUNK_MAX / 2))
   }
 
   /** Yields the IDs that sort after `cursor`. Do not add IDs while iterating. */
   *after(cursor: string): Generator<RecordId> {
     const [kind = ''] = cursor.split('\n', 1)
-    const [first, place] = this.placeAfter({ kind, key: cursor.slice(kind.length + 1) })
-    yield* this.runs[first]?.slice(place) ?? []
-    for (let at = first + 1; at < this.runs.length; at++) yield* this.runs[at] as RecordId[]
+    const [first, position] = this.findPositionAfter({ kind, key: cursor.slice(kind.length + 1) })
+    yield* this.chunks[first]?.slice(position) ?? []
+    for (let chunkIndex = first + 1; chunkIndex < this.chunks.length; chunkIndex++)
+      yield* this.chunks[chunkIndex] as RecordId[]
   }
 
   /**
    * Returns the chunk that an ID belongs in, and the position of the first greater ID in that
    * chunk.
    */
-  private placeAfter(id: RecordId): readonly [run: number, place: number] {
-    const at = Math.max(0, countBefore(this.runs, (run) => isBefore(id, run[0] as RecordId)) - 1)
-    return [at, countBefore(this.runs[at] ?? [], (other) => isBefore(id, other))]
+  private findPositionAfter(id: RecordId): readonly [run: number, place: number] {
+    const chunkIndex = Math.max(
+      0,
+      findPartitionPoint(this.chunks, (chunk) => isBefore(id, chunk[0] as RecordId)) - 1,
+    )
+    return [
+      chunkIndex,
+      findPartitionPoint(this.chunks[chunkIndex] ?? [], (other) => isBefore(id, other)),
+    ]
   }
 }
 
 /** Uses binary search to find the index of the first item for which `isPast` is true. */
-function countBefore<Item>(items: readonly Item[], isPast: (item: Item) => boolean): number {
+function findPartitionPoint<Item>(items: readonly Item[], isPast: (item: Item) => boolean): number {
   let low = 0
   for (let high = items.length; low < high;) {
     const middle = (low + high) >>> 1

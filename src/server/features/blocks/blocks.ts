@@ -1,7 +1,11 @@
 import { asRouteKey } from '../../../cluster/route-key.ts'
 import { parseDuration, DAY_MS } from '../../../std/duration.ts'
-import { shaped } from '../../../std/shape.ts'
-import { WRITTEN, ENDPOINT_PARAMETERS, endpointError } from '../../admin/api/members.ts'
+import { shapeValidator } from '../../../std/shape.ts'
+import {
+  WRITE_RESULT_PROPERTIES,
+  ENDPOINT_PARAMETERS,
+  validateEndpoint,
+} from '../../admin/api/property-schemas.ts'
 import { operation, ApiError } from '../../admin/api/operation.ts'
 import {
   list,
@@ -11,8 +15,8 @@ import {
   optional,
   text,
   time,
-  timeText,
-  type ValueOf,
+  formatTimestamp,
+  type InferValue,
 } from '../../admin/api/schema.ts'
 import type { RequestFilter } from '../../access/request-filter.ts'
 import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
@@ -22,9 +26,9 @@ import { type NodeServices, defineFeature } from '../feature.ts'
 /** An endpoint that an operator has taken out of service, keyed by route key. */
 const BLOCK = defineRecordKind({
   name: 'block',
-  parse: shaped({ sinceMs: 'integer', reason: 'text?' }),
+  parse: shapeValidator({ sinceMs: 'integer', reason: 'text?' }),
   budget: 250_000,
-  takesAccessAway: true,
+  revokesAccess: true,
 })
 
 const BLOCK_MAX_MS = 366 * DAY_MS
@@ -39,16 +43,16 @@ const block = object('Block', 'A temporary block that stops all nodes from servi
 
 const blocked = object('Blocked', 'The endpoint is blocked.', {
   until: time('When the block expires.'),
-  ...WRITTEN,
+  ...WRITE_RESULT_PROPERTIES,
 })
 
 const blockList = object('Blocks', 'The blocked endpoints.', { blocks: list('The blocks.', block) })
 
-export type BlockDocument = ValueOf<typeof block>
-export type BlockedDocument = ValueOf<typeof blocked>
-export type BlocksDocument = ValueOf<typeof blockList>
+export type BlockDocument = InferValue<typeof block>
+export type BlockedDocument = InferValue<typeof blocked>
+export type BlocksDocument = InferValue<typeof blockList>
 
-type Source = Pick<NodeServices, 'records' | 'tenants'>
+type BlockServices = Pick<NodeServices, 'records' | 'tenants'>
 
 const listBlocks = operation({
   id: 'listBlocks',
@@ -57,10 +61,10 @@ const listBlocks = operation({
   scope: 'read',
   summary: 'Lists the blocked endpoints.',
   response: blockList,
-  respond: ({ records }: Source) => ({
+  respond: ({ records }: BlockServices) => ({
     blocks: records.list(BLOCK).map(({ key, value: { sinceMs, reason }, expiresAtMs = 0 }) => {
       const { endpointId, tenantId } = splitRouteKey(asRouteKey(key))
-      const [since, until] = [timeText(sinceMs), timeText(expiresAtMs)]
+      const [since, until] = [formatTimestamp(sinceMs), formatTimestamp(expiresAtMs)]
       return { endpoint_id: endpointId, tenant_id: tenantId, since, until, reason }
     }),
   }),
@@ -74,10 +78,12 @@ const blockEndpoint = operation({
   summary: 'Temporarily takes an endpoint out of service.',
   description:
     "Within 2 s, all nodes close the endpoint's tunnels, reject its agents (which keep " +
-      'retrying) and respond to its clients with 403. The endpoint does not have to exist yet.',
+    'retrying) and respond to its clients with 403. The endpoint does not have to exist yet.',
   ...ENDPOINT_PARAMETERS,
   body: object('BlockRequest', 'The duration of the block and the reason for it.', {
-    for: optional(nonEmpty(text('How long to block the endpoint, at most a year. Defaults to `1h`.'))),
+    for: optional(
+      nonEmpty(text('How long to block the endpoint, at most a year. Defaults to `1h`.')),
+    ),
     reason: optional(mayBeEmpty(text('A note for other operators.', { maxLength: 1_000 }))),
   }),
   auditFields: ({ for: duration = '1h', reason }) => ({
@@ -85,18 +91,21 @@ const blockEndpoint = operation({
     ...(reason !== undefined && { 'block-reason': reason }),
   }),
   response: blocked,
-  respond: async ({ records, tenants }: Source, { params: { id }, query: { tenant }, body }) => {
+  respond: async (
+    { records, tenants }: BlockServices,
+    { params: { id }, query: { tenant }, body },
+  ) => {
     const durationMs = parseDuration(body.for ?? '1h')
     if (durationMs === undefined || durationMs <= 0 || durationMs > BLOCK_MAX_MS) {
       return new ApiError(400, 'for must be a duration above 0 of at most a year: 1h')
     }
-    const error = endpointError(tenants, tenant, id)
+    const error = validateEndpoint(tenants, tenant, id)
     if (error !== undefined) return error
-    const { earliestMs, latestMs } = await records.time()
+    const { earliestMs, latestMs } = await records.getClusterTime()
     const value = { sinceMs: earliestMs, reason: body.reason }
-    const untilMs = Math.ceil(latestMs + durationMs)
-    const written = await records.put(BLOCK, tenants.routeKeyOf(tenant, id), value, untilMs)
-    return { until: timeText(untilMs), ...written }
+    const expiresAtMs = Math.ceil(latestMs + durationMs)
+    const written = await records.put(BLOCK, tenants.toRouteKey(tenant, id), value, expiresAtMs)
+    return { until: formatTimestamp(expiresAtMs), ...written }
   },
 })
 
@@ -108,12 +117,12 @@ const unblockEndpoint = operation({
   summary: 'Unblocks an endpoint.',
   description: 'Its agents reconnect on their next retry, within 10 s.',
   ...ENDPOINT_PARAMETERS,
-  response: object('Unblocked', 'The endpoint is no longer blocked.', WRITTEN),
-  respond: async ({ records, tenants }: Source, { params: { id }, query: { tenant } }) => {
-    const routeKey = tenants.routeKeyOf(tenant, id)
+  response: object('Unblocked', 'The endpoint is no longer blocked.', WRITE_RESULT_PROPERTIES),
+  respond: async ({ records, tenants }: BlockServices, { params: { id }, query: { tenant } }) => {
+    const routeKey = tenants.toRouteKey(tenant, id)
     if (records.get(BLOCK, routeKey) !== undefined) return records.delete(BLOCK, routeKey)
-    const advice = 'GET /api/v1/blocks lists all'
-    return new ApiError(404, `endpoint ${JSON.stringify(id)} is not blocked; ${advice}`)
+    const hint = 'GET /api/v1/blocks lists all'
+    return new ApiError(404, `endpoint ${JSON.stringify(id)} is not blocked; ${hint}`)
   },
 })
 
@@ -123,18 +132,18 @@ const unblockEndpoint = operation({
  */
 export const blocks = defineFeature({
   operations: [listBlocks, blockEndpoint, unblockEndpoint],
-  build: ({ records, tenants, policies, endRefusedTunnels }) => ({
+  build: ({ records, tenants, policies, closeRejectedTunnels }) => ({
     records,
     tenants,
     recordHandlers: [
       recordHandler(BLOCK, (routeKey, record) => {
         policies.changed(asRouteKey(routeKey))
-        if (record !== undefined) endRefusedTunnels()
+        if (record !== undefined) closeRejectedTunnels()
       }),
     ],
     filterFor: (routeKey) => {
       const record = records.get(BLOCK, routeKey)
-      return record && blockFilter(record.expiresAtMs ?? Number.POSITIVE_INFINITY)
+      return record && createBlockFilter(record.expiresAtMs ?? Number.POSITIVE_INFINITY)
     },
   }),
 })
@@ -147,9 +156,9 @@ const BLOCKED = { status: 403, error: 'endpoint is blocked', kind: 'request' } a
 const BLOCKED_LISTENER = { ...BLOCKED, status: 503 } as const
 
 /** Returns a filter that rejects requests and listeners until `expiresAtMs` (Unix time in ms). */
-export function blockFilter(endMs: number): RequestFilter {
+export function createBlockFilter(expiresAtMs: number): RequestFilter {
   return {
-    request: () => (Date.now() < endMs ? BLOCKED : undefined),
-    listener: () => (Date.now() < endMs ? BLOCKED_LISTENER : undefined),
+    request: () => (Date.now() < expiresAtMs ? BLOCKED : undefined),
+    listener: () => (Date.now() < expiresAtMs ? BLOCKED_LISTENER : undefined),
   }
 }

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { BEHIND_MS, BYTES_PER_SECOND_MIN, DownloadLimits } from './download-limits.ts'
+import { LAG_MS_MAX, BYTES_PER_SECOND_MIN, DownloadLimits } from './download-limits.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -9,9 +9,9 @@ const PIECE = new Uint8Array(BYTES_PER_SECOND_MIN)
 /** A client that takes `pauseMs` for each of 200 pieces. */
 function download(limits, pauseMs) {
   const end = new AbortController()
-  const seen = { pieces: 0, isCut: false }
+  const seen = { pieces: 0, isTruncated: false }
   const cut = () => {
-    seen.isCut = true
+    seen.isTruncated = true
     end.abort()
   }
   const read = async () => {
@@ -29,24 +29,27 @@ test("DownloadLimits: downloads share the process's bandwidth limit, and throttl
   const limits = new DownloadLimits({ processCount: 2, bytesPerSecond: () => PIECE.length })
   const both = [download(limits, 0).seen, download(limits, 0).seen]
   await vi.advanceTimersByTimeAsync(399_000)
-  expect(both).toEqual([0, 1].map(() => ({ pieces: 100, isCut: false })))
+  expect(both).toEqual([0, 1].map(() => ({ pieces: 100, isTruncated: false })))
 })
 
 test.each([
-  [1_000, { pieces: 200, isCut: false }],
-  [2_000, { pieces: 59, isCut: true }],
-  [BEHIND_MS + 1, { pieces: 1, isCut: true }],
-])('DownloadLimits: enforces a minimum speed (%d ms to read one second of data)', async (ms, expected) => {
-  const limits = new DownloadLimits({ processCount: 1, bytesPerSecond: () => 2 ** 40 })
-  const { seen, ended } = download(limits, ms)
-  await ended
-  expect(seen).toEqual(expected)
-})
+  [1_000, { pieces: 200, isTruncated: false }],
+  [2_000, { pieces: 59, isTruncated: true }],
+  [LAG_MS_MAX + 1, { pieces: 1, isTruncated: true }],
+])(
+  'DownloadLimits: enforces a minimum speed (%d ms to read one second of data)',
+  async (ms, expected) => {
+    const limits = new DownloadLimits({ processCount: 1, bytesPerSecond: () => 2 ** 40 })
+    const { seen, ended } = download(limits, ms)
+    await ended
+    expect(seen).toEqual(expected)
+  },
+)
 
 test('DownloadLimits: treats the addresses in one IPv6 network as one client', () => {
   const limits = new DownloadLimits({ processCount: 4, bytesPerSecond: () => 1 })
   const { signal } = new AbortController()
-  const admit = (address) => limits.admit({ address, signal, cut() {} })
+  const admit = (address) => limits.admit({ address, signal, abort() {} })
   const outcomes = ['2001:db8::1', '2001:db8::2', '2001:db8:1::1'].map(admit)
   expect(outcomes).toEqual([undefined, 'client', undefined])
 })

@@ -10,7 +10,7 @@ export const CLIENT_DOWNLOADS_MAX = 4
  * disconnected.
  */
 export const BYTES_PER_SECOND_MIN = 8_192
-export const BEHIND_MS = 60_000
+export const LAG_MS_MAX = 60_000
 
 /** A small burst allowance, so that timers that fire late do not lower the rate. */
 const BURST_MS = 20
@@ -26,7 +26,7 @@ export interface Download {
   /** Aborted when the last byte has been sent or the client has disconnected. */
   readonly signal: AbortSignal
   /** Aborts the download of a client that reads too slowly. */
-  cut(): void
+  abort(): void
 }
 
 /**
@@ -47,8 +47,9 @@ export class DownloadLimits {
   admit(download: Download): 'client' | 'node' | undefined {
     const { running, options } = this
     const client = clientNetwork(download.address)
-    const ofClient = [...running].filter(({ address }) => clientNetwork(address) === client)
-    if (ofClient.length >= Math.ceil(CLIENT_DOWNLOADS_MAX / options.processCount)) return 'client'
+    const clientDownloads = [...running].filter(({ address }) => clientNetwork(address) === client)
+    if (clientDownloads.length >= Math.ceil(CLIENT_DOWNLOADS_MAX / options.processCount))
+      return 'client'
     if (running.size >= Math.ceil(DOWNLOADS_MAX / options.processCount)) return 'node'
     if (download.signal.aborted) return undefined
     running.add(download)
@@ -60,27 +61,27 @@ export class DownloadLimits {
    * Yields the chunks at the shared rate limit. Only time spent waiting for the client counts
    * towards its lag. The last timer keeps running until the last chunk has been sent.
    */
-  async *paced(
+  async *throttle(
     read: () => Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
     download: Download,
   ): AsyncGenerator<Uint8Array> {
     const { signal } = download
     let timer: NodeJS.Timeout | undefined
-    let leftMs = BEHIND_MS
+    let remainingMs = LAG_MS_MAX
     signal.addEventListener('abort', () => clearTimeout(timer))
-    for await (const piece of read()) {
+    for await (const chunk of read()) {
       clearTimeout(timer)
-      await this.turnFor(piece.length)
+      await this.waitForTokens(chunk.length)
       if (signal.aborted) return
       const offeredMs = performance.now()
-      timer = setTimeout(() => download.cut(), leftMs)
-      yield piece
-      const earnedMs = (1_000 * piece.length) / BYTES_PER_SECOND_MIN
-      leftMs = Math.min(BEHIND_MS, leftMs + earnedMs - (performance.now() - offeredMs))
+      timer = setTimeout(() => download.abort(), remainingMs)
+      yield chunk
+      const earnedMs = (1_000 * chunk.length) / BYTES_PER_SECOND_MIN
+      remainingMs = Math.min(LAG_MS_MAX, remainingMs + earnedMs - (performance.now() - offeredMs))
     }
   }
 
-  private async turnFor(byteCount: number): Promise<void> {
+  private async waitForTokens(byteCount: number): Promise<void> {
     const { bytesPerSecond, processCount } = this.options
     const nowMs = performance.now()
     const waitMs = bucketDebtMs(this.bucket, nowMs) - BURST_MS

@@ -2,22 +2,22 @@ import { Readable } from 'node:stream'
 import type { LocalRequest, Reply } from '../../../net/edge/local-request.ts'
 import { ERROR_REPLIES, localReply, requestError } from '../../../net/http/local-reply.ts'
 import { DOWNLOAD_PATH, INSTALL_SCRIPT_PATH } from '../../../net/http/port-routes.ts'
-import { hostNameOf } from '../../../std/host-name.ts'
+import { normalizeHost } from '../../../std/host-name.ts'
 import type { ServerConfig } from '../../settings.ts'
 import type { DownloadClient, DownloadRoute } from '../../tunnels/upstream-port.ts'
 import { defineFeature, type NodeServices } from '../feature.ts'
 import { DownloadLimits } from './download-limits.ts'
-import { checksumList, installScript } from './install-script.ts'
+import { formatChecksums, renderInstallScript } from './install-script.ts'
 import { type ProgramFile, ProgramFiles } from './program-files.ts'
-import { CHECKSUMS, downloadUrlOf } from './settings.ts'
+import { CHECKSUMS, getDownloadUrl } from './settings.ts'
 
-const FIELDS = { 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' } as const
-const TEXT_FIELDS = { ...FIELDS, 'content-type': 'text/plain; charset=utf-8' } as const
+const HEADERS = { 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' } as const
+const TEXT_HEADERS = { ...HEADERS, 'content-type': 'text/plain; charset=utf-8' } as const
 
-const LATER = { 'retry-after': '5' } as const
-const EXCESS = {
-  client: { ...requestError(429, 'too many downloads from this address'), fields: LATER },
-  node: { ...requestError(503, 'too many downloads'), fields: LATER },
+const RETRY_AFTER = { 'retry-after': '5' } as const
+const LIMIT_REPLIES = {
+  client: { ...requestError(429, 'too many downloads from this address'), headers: RETRY_AFTER },
+  node: { ...requestError(503, 'too many downloads'), headers: RETRY_AFTER },
 } as const
 
 /** Serves the Piko binaries and the install script, without authentication. */
@@ -37,50 +37,51 @@ class Downloads implements DownloadRoute {
   }
 
   async respond(request: LocalRequest, client: DownloadClient): Promise<Reply> {
-    const url = downloadUrlOf(this.config)
+    const url = getDownloadUrl(this.config)
     if (url === undefined) return requestError(404, 'downloads.enabled is off on this node')
-    if (hostNameOf(request.headers.host ?? '') !== hostNameOf(new URL(url).host)) {
+    if (normalizeHost(request.headers.host ?? '') !== normalizeHost(new URL(url).host)) {
       return requestError(404, 'downloads are at the host of upstream.public_url')
     }
     if (!client.isSecure) {
       return requestError(403, 'downloads need HTTPS, to this node or to a trusted proxy')
     }
     if (request.method !== 'GET' && request.method !== 'HEAD') {
-      return { ...requestError(405, 'method not allowed'), fields: { allow: 'GET, HEAD' } }
+      return { ...requestError(405, 'method not allowed'), headers: { allow: 'GET, HEAD' } }
     }
     const files = await this.files.list(this.config.downloads.dir)
     const [path, query] = request.url.split('?')
     if (path === INSTALL_SCRIPT_PATH) {
-      return localReply(200, TEXT_FIELDS, installScript(url, checksumList(files)))
+      return localReply(200, TEXT_HEADERS, renderInstallScript(url, formatChecksums(files)))
     }
-    if (path === DOWNLOAD_PATH + CHECKSUMS) return localReply(200, TEXT_FIELDS, checksumList(files))
+    if (path === DOWNLOAD_PATH + CHECKSUMS)
+      return localReply(200, TEXT_HEADERS, formatChecksums(files))
     const file = files.find(({ name }) => path === DOWNLOAD_PATH + name)
-    const wanted = new URLSearchParams(query).get('sha256')
-    if (file === undefined || (wanted !== null && wanted !== file.sha256)) {
-      const missing = requestError(404, `this node has no such file: see ${CHECKSUMS}`)
-      return { ...missing, fields: FIELDS }
+    const expectedSha256 = new URLSearchParams(query).get('sha256')
+    if (file === undefined || (expectedSha256 !== null && expectedSha256 !== file.sha256)) {
+      const notFound = requestError(404, `this node has no such file: see ${CHECKSUMS}`)
+      return { ...notFound, headers: HEADERS }
     }
-    return this.send(file, request, client.namedAddress)
+    return this.send(file, request, client.clientIp)
   }
 
   private send(file: ProgramFile, request: LocalRequest, address: string): Reply {
-    const exceeded = (): void => this.node.limits.note('downloads', address)
-    const cut = (): void => {
-      exceeded()
+    const reportLimitExceeded = (): void => this.node.limits.recordExceeded('downloads', address)
+    const abort = (): void => {
+      reportLimitExceeded()
       request.replyAndClose(ERROR_REPLIES.requestTimeout)
     }
-    const download = { address, signal: request.signal, cut }
-    const excess = this.limits.admit(download)
-    if (excess !== undefined) {
-      exceeded()
-      return EXCESS[excess]
+    const download = { address, signal: request.signal, abort }
+    const exceededLimit = this.limits.admit(download)
+    if (exceededLimit !== undefined) {
+      reportLimitExceeded()
+      return LIMIT_REPLIES[exceededLimit]
     }
-    const pieces = this.limits.paced(() => file.read(), download)
+    const chunks = this.limits.throttle(() => file.read(), download)
     return {
       status: 200,
-      fields: { ...FIELDS, 'content-type': 'application/octet-stream' },
+      headers: { ...HEADERS, 'content-type': 'application/octet-stream' },
       byteCount: file.byteCount,
-      stream: Readable.from(pieces, { highWaterMark: 1 }),
+      stream: Readable.from(chunks, { highWaterMark: 1 }),
     }
   }
 }

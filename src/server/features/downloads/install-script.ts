@@ -1,25 +1,25 @@
 import type { ProgramFile } from './program-files.ts'
 
 /** Formats the checksums of the downloadable files, in `sha256sum` format. */
-export function checksumList(files: readonly Pick<ProgramFile, 'name' | 'sha256'>[]): string {
+export function formatChecksums(files: readonly Pick<ProgramFile, 'name' | 'sha256'>[]): string {
   return files.map(({ sha256, name }) => `${sha256}  ${name}\n`).join('')
 }
 
 /** Renders install.sh. No request data is ever interpolated into it. */
-export function installScript(url: string, checksums: string): string {
+export function renderInstallScript(url: string, checksums: string): string {
   return `#!/bin/sh
 # Downloads Piko, verifies its SHA-256, and passes the arguments to "piko install agent".
 # Without root it only downloads, into the current directory.
 # The braces stop the shell from running a partially downloaded script.
 {
 set -eu
-url=${quoted(url)}
-files=${quoted(`\n${checksums}`)}
-${STEPS}}
+url=${shellQuote(url)}
+files=${shellQuote(`\n${checksums}`)}
+${SCRIPT_BODY}}
 `
 }
 
-function quoted(text: string): string {
+function shellQuote(text: string): string {
   return `'${text.replaceAll("'", String.raw`'\''`)}'`
 }
 
@@ -28,7 +28,7 @@ function quoted(text: string): string {
  * a load balancer, a node with a different build then rejects it, and a retry may reach the right
  * node.
  */
-const STEPS = `
+const SCRIPT_BODY = `
 say() { printf 'piko: %s\\n' "$*" >&2; }
 fail() { say "$@"; exit 1; }
 has() { command -v "$1" >/dev/null 2>&1; }

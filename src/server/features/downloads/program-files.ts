@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { isSea } from 'node:sea'
 import { bundleText } from '../../../build-info.ts'
 import { VERSION } from '../../../std/version.ts'
-import { CHECKSUMS, listedExecutables } from './settings.ts'
+import { CHECKSUMS, parseChecksums } from './settings.ts'
 
 /** A build of Piko that a node offers for download. */
 export interface ProgramFile {
@@ -16,10 +16,10 @@ export interface ProgramFile {
 }
 
 /** The running executable. This path still works after an upgrade has replaced the file. */
-const OWN_EXECUTABLE = '/proc/self/exe'
+const SELF_EXECUTABLE = '/proc/self/exe'
 
 /** Matches the chunk size of a file read stream. */
-const PIECE_BYTES = 65_536
+const CHUNK_BYTES = 65_536
 
 /**
  * The files that a node offers for download. Requests can only select from this list, so no name
@@ -30,7 +30,7 @@ const PIECE_BYTES = 65_536
  *     piko_0.5.0_linux_x64          the running executable
  */
 export class ProgramFiles {
-  private own: Promise<ProgramFile[]> | undefined
+  private runningFiles: Promise<ProgramFile[]> | undefined
   private listing: Promise<ProgramFile[]> | undefined
 
   /**
@@ -38,13 +38,13 @@ export class ProgramFiles {
    * rejects.
    */
   async list(dir: string): Promise<readonly ProgramFile[]> {
-    this.own ??= ownFiles()
-    this.listing ??= releasedFiles(dir).finally(() => (this.listing = undefined))
-    return (await Promise.all([this.listing, this.own])).flat()
+    this.runningFiles ??= listRunningFiles()
+    this.listing ??= listReleaseFiles(dir).finally(() => (this.listing = undefined))
+    return (await Promise.all([this.listing, this.runningFiles])).flat()
   }
 }
 
-async function ownFiles(): Promise<ProgramFile[]> {
+async function listRunningFiles(): Promise<ProgramFile[]> {
   const text = bundleText()
   if (text === undefined) return []
   const bytes = Buffer.from(text)
@@ -53,30 +53,32 @@ async function ownFiles(): Promise<ProgramFile[]> {
     sha256: createHash('sha256').update(bytes).digest('hex'),
     byteCount: bytes.length,
     *read() {
-      for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
-        yield bytes.subarray(at, at + PIECE_BYTES)
+      for (let offset = 0; offset < bytes.length; offset += CHUNK_BYTES) {
+        yield bytes.subarray(offset, offset + CHUNK_BYTES)
       }
     },
   }
   if (!isSea() || process.platform !== 'linux') return [bundle]
-  return [bundle, ...(await ownExecutable().catch(() => []))]
+  return [bundle, ...(await listRunningExecutable().catch(() => []))]
 }
 
-async function ownExecutable(): Promise<ProgramFile[]> {
+async function listRunningExecutable(): Promise<ProgramFile[]> {
   const hash = createHash('sha256')
-  for await (const piece of createReadStream(OWN_EXECUTABLE)) hash.update(piece as Buffer)
+  for await (const chunk of createReadStream(SELF_EXECUTABLE)) hash.update(chunk as Buffer)
   const name = `piko_${VERSION}_linux_${process.arch}`
-  return fileAt(OWN_EXECUTABLE, { name, sha256: hash.digest('hex') })
+  return statProgramFile(SELF_EXECUTABLE, { name, sha256: hash.digest('hex') })
 }
 
 /**
  * Lists the release files in `dir`. An unreadable directory yields none; `getDownloadWarnings`
  * reports that to the operator.
  */
-async function releasedFiles(dir: string): Promise<ProgramFile[]> {
+async function listReleaseFiles(dir: string): Promise<ProgramFile[]> {
   if (dir === '') return []
   const checksums = await readFile(join(dir, CHECKSUMS), 'utf8').catch(() => '')
-  const files = listedExecutables(checksums).map(async (file) => fileAt(join(dir, file.name), file))
+  const files = parseChecksums(checksums).map(async (file) =>
+    statProgramFile(join(dir, file.name), file),
+  )
   return (await Promise.all(files)).flat()
 }
 
@@ -84,12 +86,12 @@ async function releasedFiles(dir: string): Promise<ProgramFile[]> {
  * Returns an empty list if the file is missing, since operators copy only the platforms that they
  * need.
  */
-async function fileAt(
+async function statProgramFile(
   path: string,
   listed: Pick<ProgramFile, 'name' | 'sha256'>,
 ): Promise<ProgramFile[]> {
-  const found = await stat(path).catch(() => undefined)
-  if (found?.isFile() !== true || found.size === 0) return []
-  const { size } = found
+  const stats = await stat(path).catch(() => undefined)
+  if (stats?.isFile() !== true || stats.size === 0) return []
+  const { size } = stats
   return [{ ...listed, byteCount: size, read: () => createReadStream(path, { end: size - 1 }) }]
 }

@@ -12,14 +12,14 @@ export const downloadsSection = section(
       reload: true,
       help:
         'Whether the node serves the Piko binaries and /piko/v1/install.sh without ' +
-          'authentication, over HTTPS at upstream.public_url.',
+        'authentication, over HTTPS at upstream.public_url.',
     }),
     dir: path({
       ifEmpty: 'harmless',
       reload: true,
       help:
         'Directory with checksums.txt and the executables that make release built for this ' +
-          'version, for machines without Node.js.',
+        'version, for machines without Node.js.',
     }),
     maxRate: bytes({
       default: '8MiB',
@@ -41,17 +41,18 @@ interface DownloadSettings {
 /**
  * Returns the base URL for downloads, without a trailing slash, or undefined if they are disabled.
  */
-export function downloadUrlOf({ downloads, upstream }: DownloadSettings): string | undefined {
+export function getDownloadUrl({ downloads, upstream }: DownloadSettings): string | undefined {
   if (!downloads.enabled || !URL.canParse(upstream.publicUrl)) return undefined
   const { protocol, hostname, origin, pathname } = new URL(upstream.publicUrl)
   if (protocol !== 'https:' || hostname.includes('*')) return undefined
   return origin + pathname.replace(/\/+$/, '')
 }
 
-export function* downloadMistakes(settings: DownloadSettings): Iterable<Diagnostic> {
-  if (!settings.downloads.enabled || downloadUrlOf(settings) !== undefined) return
-  const needs = 'upstream.public_url with https and one host, such as https://piko.example.com'
-  yield { at: 'downloads', text: `downloads.enabled needs ${needs}` }
+export function* validateDownloads(settings: DownloadSettings): Iterable<Diagnostic> {
+  if (!settings.downloads.enabled || getDownloadUrl(settings) !== undefined) return
+  const requirement =
+    'upstream.public_url with https and one host, such as https://piko.example.com'
+  yield { at: 'downloads', text: `downloads.enabled needs ${requirement}` }
 }
 
 /** A release's checksum file, in `sha256sum` format. */
@@ -60,7 +61,7 @@ export const CHECKSUMS = 'checksums.txt'
 const EXECUTABLE = /^([\da-f]{64}) [ *](piko_([\w.-]+)_[a-z]+_(?:x64|arm64)\.(?:tar\.gz|zip))\r?$/gm
 
 /** Parses a checksum file and returns the executables that belong to this version. */
-export function listedExecutables(checksums: string): { name: string; sha256: string }[] {
+export function parseChecksums(checksums: string): { name: string; sha256: string }[] {
   return [...checksums.matchAll(EXECUTABLE)].flatMap(([, sha256 = '', name = '', version]) =>
     version === VERSION ? [{ name, sha256 }] : [],
   )
@@ -70,11 +71,11 @@ export function listedExecutables(checksums: string): { name: string; sha256: st
  * Checks `downloads.dir`. These are only warnings, because a directory that is stale after an
  * upgrade must not prevent the node from starting.
  */
-export function* downloadWarnings({ enabled, dir }: DownloadsConfig): Iterable<Diagnostic> {
+export function* getDownloadWarnings({ enabled, dir }: DownloadsConfig): Iterable<Diagnostic> {
   if (!enabled || dir === '') return
   let reason = `${CHECKSUMS} lists none of version ${VERSION}`
   try {
-    if (listedExecutables(readFileSync(join(dir, CHECKSUMS), 'utf8')).length > 0) return
+    if (parseChecksums(readFileSync(join(dir, CHECKSUMS), 'utf8')).length > 0) return
   } catch (error) {
     reason = toError(error).message
   }

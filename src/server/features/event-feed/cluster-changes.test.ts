@@ -30,8 +30,8 @@ class World {
     }
   }
 
-  is(subject: Subject, ...states: Parameters<ClusterChanges['changed']>[1][]): void {
-    for (const state of states) this.changes.changed(subject, state, this.nowMs)
+  is(subject: Subject, ...states: Parameters<ClusterChanges['setState']>[1][]): void {
+    for (const state of states) this.changes.setState(subject, state, this.nowMs)
   }
 
   /** What it says from now on. */
@@ -105,7 +105,7 @@ test('ClusterChanges: reports a node joining, becoming unreachable, returning, d
     'node.joined n2',
   ])
   world.is(N2, 'unreachable')
-  world.changes.forgotten(N2)
+  world.changes.forget(N2)
   world.is(N2, 'up')
   expect(world.newly()).toEqual(['node.unreachable n2', 'node.joined n2'])
 })
@@ -115,7 +115,7 @@ test('ClusterChanges: a lower-ranked node reports a change only if the oldest no
   world.rank = 1
   world.is(SHOP, 'online')
   world.is(N2, 'up')
-  world.changes.heard({ ...SHOP, type: 'endpoint.online', id: 'e1' }, 0)
+  world.changes.recordPeerReport({ ...SHOP, type: 'endpoint.online', id: 'e1' }, 0)
   world.pass(4_500)
   expect(world.newly()).toEqual([])
   world.pass(500)
@@ -151,7 +151,7 @@ test('ClusterChanges: memory for offline endpoints is bounded', () => {
   for (let i = 0; i < 20_010; i++) {
     const subject = { kind: 'endpoint', name: `e${i}` } as const
     const type = 'endpoint.offline'
-    world.changes.heard({ ...subject, type, id: `${i}` }, 0)
+    world.changes.recordPeerReport({ ...subject, type, id: `${i}` }, 0)
   }
   const names = Array.from(world.changes.reports(), ({ name }) => name)
   expect([names.length, names[0]]).toEqual([20_000, 'e10'])

@@ -18,7 +18,7 @@ export interface Report extends Subject {
 }
 
 /** For each state, maps the previously reported event type to the event that is now due, if any. */
-const REPORTS: Readonly<
+const NEXT_EVENT: Readonly<
   Record<SubjectState, (last: EventType | undefined) => EventType | undefined>
 > = {
   up: (last) => {
@@ -37,7 +37,7 @@ function isGone(last: EventType | undefined, type: EventType): boolean {
 }
 
 /** The extra delay per rank before a node reports a change that older nodes have not reported. */
-const TAKE_OVER_MS = 5_000
+const TAKEOVER_DELAY_MS = 5_000
 
 /**
  * The maximum number of offline endpoints to remember, so that the ID of their next event can be
@@ -105,14 +105,14 @@ export class ClusterChanges {
    * Starts reporting. `knownReports` are the reports of the nodes that were already running. If it
    * is undefined, the current state of every subject counts as already reported.
    */
-  begin(known: Iterable<Report> | undefined, nowMs: number): void {
+  begin(knownReports: Iterable<Report> | undefined, nowMs: number): void {
     assert(!this.hasBegun, 'begin is called only once')
-    this.learn(known ?? [], nowMs)
+    this.mergeReports(knownReports ?? [], nowMs)
     this.hasBegun = true
     for (const record of this.subjects.values()) {
-      const type = nextReport(record)
-      if (known === undefined && type !== undefined) record.last = { type, id: '' }
-      this.review(record, nowMs)
+      const type = getDueEventType(record)
+      if (knownReports === undefined && type !== undefined) record.last = { type, id: '' }
+      this.reevaluate(record, nowMs)
     }
   }
 
@@ -120,32 +120,37 @@ export class ClusterChanges {
    * Merges reports that this node has missed. They also replace existing reports whose IDs are in
    * `staleIds`.
    */
-  learn(known: Iterable<Report>, nowMs: number, staleIds?: ReadonlySet<string>): void {
-    for (const report of known) {
+  mergeReports(
+    missedReports: Iterable<Report>,
+    nowMs: number,
+    staleIds?: ReadonlySet<string>,
+  ): void {
+    for (const report of missedReports) {
       // A report received from a peer in the meantime is newer, so keep it.
-      const last = this.subjects.get(keyOf(report))?.last
-      if (last === undefined || staleIds?.has(last.id) === true) this.heard(report, nowMs)
+      const last = this.subjects.get(toSubjectKey(report))?.last
+      if (last === undefined || staleIds?.has(last.id) === true)
+        this.recordPeerReport(report, nowMs)
     }
   }
 
   /** Records a subject's current state, whether or not it has changed. */
-  changed(subject: Subject, state: SubjectState, nowMs: number): void {
-    const record = this.recordOf(subject)
+  setState(subject: Subject, state: SubjectState, nowMs: number): void {
+    const record = this.getOrCreateRecord(subject)
     record.state = state
-    this.review(record, nowMs)
+    this.reevaluate(record, nowMs)
   }
 
   /** Records an event reported by another node. */
-  heard({ type, id, ...subject }: Report, nowMs: number): void {
-    const record = this.recordOf(subject)
+  recordPeerReport({ type, id, ...subject }: Report, nowMs: number): void {
+    const record = this.getOrCreateRecord(subject)
     record.last = { type, id }
     record.state ??= subject.kind === 'endpoint' ? 'offline' : undefined
-    this.review(record, nowMs)
+    this.reevaluate(record, nowMs)
   }
 
   /** Called when the cluster forgets a node that has been gone for a long time. */
-  forgotten(subject: Subject): void {
-    const record = this.subjects.get(keyOf(subject))
+  forget(subject: Subject): void {
+    const record = this.subjects.get(toSubjectKey(subject))
     // Any other state belongs to a newer process with the same node ID.
     if (record?.state === 'left' || record?.state === 'unreachable') this.drop(record)
   }
@@ -156,20 +161,20 @@ export class ClusterChanges {
     for (const record of this.pending) this.reportIfDue(record, nowMs, rank)
   }
 
-  private recordOf({ kind, name }: Subject): SubjectRecord {
-    const key = keyOf({ kind, name })
-    const known = this.subjects.get(key)
-    if (known !== undefined) return known
+  private getOrCreateRecord({ kind, name }: Subject): SubjectRecord {
+    const key = toSubjectKey({ kind, name })
+    const existing = this.subjects.get(key)
+    if (existing !== undefined) return existing
     const record = { kind, name, state: undefined, sinceMs: 0, last: undefined }
     this.subjects.set(key, record)
     return record
   }
 
-  private review(record: SubjectRecord, nowMs: number): void {
+  private reevaluate(record: SubjectRecord, nowMs: number): void {
     if (!this.hasBegun) return
-    if (nextReport(record) === undefined) {
+    if (getDueEventType(record) === undefined) {
       this.pending.delete(record)
-      this.boundOffline(record)
+      this.trackOffline(record)
       return
     }
     this.offline.delete(record)
@@ -181,18 +186,18 @@ export class ClusterChanges {
   private reportIfDue(record: SubjectRecord, nowMs: number, rank: number | undefined): void {
     if (rank === undefined) return void (record.sinceMs = nowMs)
     const { settleMs, report } = this.options
-    const type = nextReport(record)
+    const type = getDueEventType(record)
     assert(type !== undefined, 'a pending subject has an event to report')
-    const patienceMs = type === 'endpoint.offline' ? settleMs : 0
-    if (nowMs - record.sinceMs < patienceMs + rank * TAKE_OVER_MS) return
+    const settleDelayMs = type === 'endpoint.offline' ? settleMs : 0
+    if (nowMs - record.sinceMs < settleDelayMs + rank * TAKEOVER_DELAY_MS) return
     if (type === 'endpoint.online' && this.options.isBehind?.() === true) return
     const { kind, name, last } = record
     record.last = { type, id: report({ kind, name, type, last: last?.id ?? '' }) }
-    this.review(record, nowMs)
+    this.reevaluate(record, nowMs)
   }
 
   /** Caps the number of remembered offline endpoints, which would otherwise grow without bound. */
-  private boundOffline(record: SubjectRecord): void {
+  private trackOffline(record: SubjectRecord): void {
     if (record.state !== 'offline') return void this.offline.delete(record)
     this.offline.add(record)
     const [oldest] = this.offline
@@ -200,16 +205,16 @@ export class ClusterChanges {
   }
 
   private drop(record: SubjectRecord): void {
-    this.subjects.delete(keyOf(record))
+    this.subjects.delete(toSubjectKey(record))
     this.pending.delete(record)
     this.offline.delete(record)
   }
 }
 
-function nextReport({ state, last }: SubjectRecord): EventType | undefined {
-  return state === undefined ? undefined : REPORTS[state](last?.type)
+function getDueEventType({ state, last }: SubjectRecord): EventType | undefined {
+  return state === undefined ? undefined : NEXT_EVENT[state](last?.type)
 }
 
-function keyOf({ kind, name }: Subject): string {
+function toSubjectKey({ kind, name }: Subject): string {
   return `${kind}:${name}`
 }

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { FakeCalls } from '../../../../test/support/fake-calls.ts'
 import { listHandler } from '../../rpc/peer-pages.ts'
 import type { Report } from './cluster-changes.ts'
-import { knownReports, REPORTS_CALL } from './cluster-events.ts'
+import { fetchPeerReports, REPORTS_CALL } from './cluster-events.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -25,7 +25,7 @@ class World {
         listHandler(REPORTS_CALL, () => this.others[id] as Report[] | undefined),
       )
     }
-    const learned = knownReports({
+    const learned = fetchPeerReports({
       calls: calls.from('new'),
       peers: () => Object.keys(this.others).filter((id) => this.others[id] !== 'old'),
       hasOthers: () => Object.keys(this.others).length > 0,

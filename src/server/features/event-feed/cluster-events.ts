@@ -1,12 +1,12 @@
 import type { ClusterTable, ClusterTableWatcher } from '../../../cluster/cluster-table.ts'
-import { reportedStatus, type ClusterNode } from '../../../cluster/node.ts'
+import { getReportedStatus, type ClusterNode } from '../../../cluster/node.ts'
 import { asRouteKey, type RouteKey } from '../../../cluster/route-key.ts'
 import type { Calls } from '../../rpc/call.ts'
 import type { NodeOrder } from '../../rpc/node-order.ts'
 import { listHandler, readList, defineListCall } from '../../rpc/peer-pages.ts'
-import { eventId, type EventBus } from '../../events/event-bus.ts'
+import { deriveEventId, type EventBus } from '../../events/event-bus.ts'
 import type { NewEvent, PikoEvent } from '../../events/event.ts'
-import { routeKeyOf, splitRouteKey } from '../../tenants/route-key.ts'
+import { toRouteKey, splitRouteKey } from '../../tenants/route-key.ts'
 import { ClusterChanges, type Report, type Subject, type SubjectState } from './cluster-changes.ts'
 
 /** How often to check pending changes that have not become events yet. */
@@ -45,15 +45,15 @@ export class ClusterEvents implements ClusterTableWatcher {
       rank: () => (isIsolated() ? undefined : order.rank),
       isBehind: options.isBehind,
       report: ({ kind, name, type, last }) => {
-        const id = last === '' ? {} : { id: eventId(type, kind, name, last) }
-        return bus.emit({ type, ...subjectOf({ kind, name }), ...id }).id
+        const id = last === '' ? {} : { id: deriveEventId(type, kind, name, last) }
+        return bus.emit({ type, ...toEventSubject({ kind, name }), ...id }).id
       },
     })
     this.timer = setInterval(() => this.changes.tick(performance.now()), TICK_MS).unref()
     table.watch(this)
     bus.subscribe((event) => {
-      const report = event.nodeId === bus.nodeId ? undefined : reportOf(event)
-      if (report !== undefined) this.changes.heard(report, performance.now())
+      const report = event.nodeId === bus.nodeId ? undefined : toReport(event)
+      if (report !== undefined) this.changes.recordPeerReport(report, performance.now())
     })
   }
 
@@ -63,10 +63,10 @@ export class ClusterEvents implements ClusterTableWatcher {
    */
   async begin(saved: readonly Report[]): Promise<void> {
     const { table, order, calls } = this.options
-    const reports = await knownReports({
+    const reports = await fetchPeerReports({
       calls,
       peers: () => order.peers(),
-      hasOthers: () => table.stayingCount > 1,
+      hasOthers: () => table.activeNodeCount > 1,
       isOldest: () => order.rank === 0,
     })
     const isFirst = reports?.length === 0
@@ -77,12 +77,12 @@ export class ClusterEvents implements ClusterTableWatcher {
   /** Fetches a peer's endpoint reports that this node did not have when it started. */
   async catchUp(nodeId: string): Promise<void> {
     const reports = (await readList(this.options.calls, nodeId, REPORTS_CALL)) ?? []
-    const ofEndpoints = (reports as readonly Report[]).filter(({ kind }) => kind === 'endpoint')
-    this.changes.learn(ofEndpoints, performance.now(), this.savedIds)
+    const endpointReports = (reports as readonly Report[]).filter(({ kind }) => kind === 'endpoint')
+    this.changes.mergeReports(endpointReports, performance.now(), this.savedIds)
   }
 
   /** Returns the reports of the online endpoints, or undefined before `begin`. */
-  online(): Report[] | undefined {
+  getOnlineReports(): Report[] | undefined {
     if (!this.changes.hasBegun) return undefined
     return [...this.changes.reports()].filter(({ type }) => type === 'endpoint.online')
   }
@@ -92,33 +92,33 @@ export class ClusterEvents implements ClusterTableWatcher {
   }
 
   nodeChanged(node: ClusterNode): void {
-    const state = stateOf(node)
-    if (state !== undefined) this.changed({ kind: 'node', name: node.id }, state)
+    const state = getNodeState(node)
+    if (state !== undefined) this.setState({ kind: 'node', name: node.id }, state)
   }
 
   nodeForgotten(id: string): void {
-    this.changes.forgotten({ kind: 'node', name: id })
+    this.changes.forget({ kind: 'node', name: id })
   }
 
   endpointChanged(routeKey: RouteKey, isServed: boolean): void {
-    this.changed({ kind: 'endpoint', name: routeKey }, isServed ? 'online' : 'offline')
+    this.setState({ kind: 'endpoint', name: routeKey }, isServed ? 'online' : 'offline')
   }
 
-  private changed(subject: Subject, state: SubjectState): void {
-    this.changes.changed(subject, state, performance.now())
+  private setState(subject: Subject, state: SubjectState): void {
+    this.changes.setState(subject, state, performance.now())
   }
 }
 
 /** Returns a node's state, or undefined if it has not opened its ports yet. */
-function stateOf(node: ClusterNode): SubjectState | undefined {
+function getNodeState(node: ClusterNode): SubjectState | undefined {
   const { isLeaving, proxyAddress } = node
-  const status = reportedStatus(node)
+  const status = getReportedStatus(node)
   if (status !== 'reachable') return status
   if (isLeaving) return 'draining'
   return proxyAddress === '' ? undefined : 'up'
 }
 
-function subjectOf({ kind, name }: Subject): Pick<NewEvent, 'subject' | 'tenantId'> {
+function toEventSubject({ kind, name }: Subject): Pick<NewEvent, 'subject' | 'tenantId'> {
   if (kind === 'node') return { subject: name }
   const { tenantId, endpointId } = splitRouteKey(asRouteKey(name))
   return { subject: endpointId, tenantId }
@@ -128,11 +128,11 @@ function subjectOf({ kind, name }: Subject): Pick<NewEvent, 'subject' | 'tenantI
  * The inverse of `toEventSubject`. Returns undefined for events that are not node or endpoint
  * reports.
  */
-function reportOf({ type, id, subject, tenantId }: PikoEvent): Report | undefined {
+function toReport({ type, id, subject, tenantId }: PikoEvent): Report | undefined {
   if (type === 'node.uninformed') return undefined
   if (type.startsWith('node.')) return { kind: 'node', name: subject, type, id }
   if (!type.startsWith('endpoint.')) return undefined
-  return { kind: 'endpoint', name: routeKeyOf(tenantId, subject), type, id }
+  return { kind: 'endpoint', name: toRouteKey(tenantId, subject), type, id }
 }
 
 /**
@@ -143,9 +143,9 @@ export const REPORTS_CALL = defineListCall('event-reports')
 const RETRY_MS = 500
 
 /** How long a starting node keeps asking its peers before it proceeds without their reports. */
-const PATIENCE_MS = 10_000
+const FETCH_TIMEOUT_MS = 10_000
 
-interface KnownReportsOptions {
+interface FetchReportsOptions {
   readonly calls: Calls
   /** Returns the IDs of the live peers that accept RPCs, oldest first. */
   readonly peers: () => readonly string[]
@@ -163,11 +163,11 @@ interface KnownReportsOptions {
  *     a running peer responds                                      that peer's reports
  *     only older releases, or no peer responds                     undefined: report only changes
  */
-export async function knownReports(
-  options: KnownReportsOptions,
+export async function fetchPeerReports(
+  options: FetchReportsOptions,
 ): Promise<readonly Report[] | undefined> {
   const { calls, peers, hasOthers, isOldest } = options
-  for (const endMs = performance.now() + PATIENCE_MS; performance.now() < endMs;) {
+  for (const deadlineMs = performance.now() + FETCH_TIMEOUT_MS; performance.now() < deadlineMs;) {
     if (!hasOthers()) return []
     let areAllStarting = true
     for (const nodeId of peers()) {

@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto'
 import { SYSTEM_TIMERS } from '../../../net/loop/timers.ts'
-import { shaped } from '../../../std/shape.ts'
+import { shapeValidator } from '../../../std/shape.ts'
 import { CertificateWatch } from '../../certificates/certificate-watch.ts'
-import { lastEventsSent } from '../../events/last-events.ts'
+import { waitForLastEvents } from '../../events/last-events.ts'
 import { definePrimaryFeature, type NodeServices } from '../feature.ts'
 import { SavedState } from '../saved-state.ts'
 import type { Report } from './cluster-changes.ts'
@@ -27,11 +27,18 @@ export const eventFeed = definePrimaryFeature({
   build: ({ config, events: bus, table, calls, logger }, primary) => {
     const { order, isIsolated } = primary
     const log = new EventLog(randomUUID().slice(0, 8))
-    const met = async (nodeId: string): Promise<void> => {
+    const onPeerMet = async (nodeId: string): Promise<void> => {
       await cluster.catchUp(nodeId)
-      saved.state.changed()
+      saved.state.markChanged()
     }
-    const sharing = new EventSharing({ calls, order, timers: SYSTEM_TIMERS, bus, log, met })
+    const sharing = new EventSharing({
+      calls,
+      order,
+      timers: SYSTEM_TIMERS,
+      bus,
+      log,
+      beforeRead: onPeerMet,
+    })
     const { shared } = sharing
     const cluster = new ClusterEvents({
       table,
@@ -43,7 +50,9 @@ export const eventFeed = definePrimaryFeature({
       settleMs: config.events.settleMs,
     })
     const certificates = new CertificateWatch(bus, primary.certificates, (id) => log.has(id))
-    const saved = new SavedReports({ config, events: bus, logger }, () => cluster.online())
+    const saved = new SavedReports({ config, events: bus, logger }, () =>
+      cluster.getOnlineReports(),
+    )
     let timer: NodeJS.Timeout | undefined
     return {
       view: new EventView(bus, log),
@@ -52,13 +61,13 @@ export const eventFeed = definePrimaryFeature({
       start: async () => {
         timer = setInterval(() => void shared.tick(), TICK_MS).unref()
         await cluster.begin(saved.loaded)
-        saved.state.changed()
+        saved.state.markChanged()
         sharing.start()
         certificates.start()
         void shared.tick()
       },
       flush: async () => {
-        await lastEventsSent(() => !shared.news.isBusy)
+        await waitForLastEvents(() => !shared.updates.isBusy)
         await saved.state.close()
       },
       close: () => {
@@ -70,7 +79,7 @@ export const eventFeed = definePrimaryFeature({
   },
 })
 
-const parseSaved = shaped({ name: 'text', id: 'text' })
+const parseSaved = shapeValidator({ name: 'text', id: 'text' })
 
 /**
  * Persists in `state_dir` which endpoints have been reported as online, so that a restart does not
@@ -93,7 +102,7 @@ class SavedReports {
       content: () => ({ online: (online() ?? this.loaded).map(({ name, id }) => ({ name, id })) }),
     })
     events.subscribe(({ type }) => {
-      if (type.startsWith('endpoint.')) this.state.changed()
+      if (type.startsWith('endpoint.')) this.state.markChanged()
     })
   }
 

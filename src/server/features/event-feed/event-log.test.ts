@@ -12,7 +12,7 @@ test('EventLog: a reader resumes after the last event that it received', () => {
   const log = new EventLog('l1', 3)
   const events = ['a', 'b', 'c', 'd'].map((id) => event(id))
   for (const added of events) log.add(added)
-  const [a, b, , d] = events.map((added) => log.positionOf(added)) as [
+  const [a, b, , d] = events.map((added) => log.getPosition(added)) as [
     string,
     string,
     string,
@@ -30,9 +30,9 @@ test('EventLog: a reader that fails over from another node misses no events', ()
   const [old, a, b] = [event('o', 1_000), event('a', 20_000), event('b', 20_001)]
   for (const added of [old, a, b]) first.add(added)
   for (const added of [old, b, a]) second.add(added)
-  expect(idsOf(second.after(first.positionOf(a)))).toBe('b')
+  expect(idsOf(second.after(first.getPosition(a)))).toBe('b')
   expect(idsOf(second.after('a'))).toBe('b')
-  expect(idsOf(first.after(first.positionOf(b)))).toBe('')
+  expect(idsOf(first.after(first.getPosition(b)))).toBe('')
 })
 
 test('EventLog: resuming from the end of an empty log returns all later events', () => {

@@ -49,13 +49,13 @@ export class EventLog {
     return [...this.events.values()]
   }
 
-  positionOf({ id }: Pick<PikoEvent, 'id'>): string {
+  getPosition({ id }: Pick<PikoEvent, 'id'>): string {
     return `${id}.${this.name}`
   }
 
   /** The position of the newest event. */
   get end(): string {
-    return this.positionOf(this.all().at(-1) ?? { id: '' })
+    return this.getPosition(this.all().at(-1) ?? { id: '' })
   }
 
   /**

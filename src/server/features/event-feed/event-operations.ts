@@ -8,22 +8,22 @@ import {
   mayBeEmpty,
   object,
   optional,
-  table,
+  dictionary,
   text,
   time,
-  word,
+  stringEnum,
 } from '../../admin/api/schema.ts'
 
 const TYPES = Object.keys(EVENT_TYPES) as EventType[]
 
 const event = object('Event', 'A change in the cluster.', {
   id: text('The event ID. It is the same on every node and in webhooks.'),
-  type: word('What happened.', TYPES),
+  type: stringEnum('What happened.', TYPES),
   timestamp: time('When the event was reported.'),
   subject: text('What changed: a node ID, an endpoint ID, a port, a limit or a token.'),
   tenant_id: text("The endpoint's tenant; empty if it has none."),
   node_id: text('The node that reported the event.'),
-  data: table('Additional details, which depend on the event type.', { json: {} }),
+  data: dictionary('Additional details, which depend on the event type.', { json: {} }),
 })
 
 const filter = {
@@ -31,7 +31,7 @@ const filter = {
     mayBeEmpty(
       list(
         'Only events of these types, or of groups such as `endpoint.*`.',
-        word('', EVENT_PATTERNS),
+        stringEnum('', EVENT_PATTERNS),
       ),
     ),
   ),
@@ -56,7 +56,7 @@ export interface EventStart {
   readonly after: string | undefined
 }
 
-export interface EventFeedSource {
+export interface EventFeedContext {
   readonly view: {
     /** Returns the most recent matching events, oldest first. */
     recent(search: EventSearch, limit: number): readonly EventDocument[]
@@ -79,9 +79,9 @@ const followEvents = eventOperation({
   summary: "Streams the cluster's events as they happen.",
   description:
     'A client that sends `Last-Event-ID`, as browsers do on reconnect, first receives the ' +
-      'events after that ID. If it reconnects to a different node, events from the last few ' +
-      'seconds may be repeated with the same `id`. A keep-alive comment is sent every 15 s. A ' +
-      'client that reads too slowly receives a `slow` event and is disconnected.',
+    'events after that ID. If it reconnects to a different node, events from the last few ' +
+    'seconds may be repeated with the same `id`. A keep-alive comment is sent every 15 s. A ' +
+    'client that reads too slowly receives a `slow` event and is disconnected.',
   query: {
     ...filter,
     last: integer('The number of past events to send first, unless `Last-Event-ID` is set.', {
@@ -91,7 +91,7 @@ const followEvents = eventOperation({
     }),
   },
   event,
-  stream({ view }: EventFeedSource, { query: { last, ...search } }, stream) {
+  stream({ view }: EventFeedContext, { query: { last, ...search } }, stream) {
     void view.follow(search, { last, after: stream.lastEventId }, stream)
     return undefined
   },
@@ -106,10 +106,16 @@ const listEvents = operation({
   description: 'Each node keeps the last 5,000 events since it started.',
   query: {
     ...filter,
-    limit: integer('The maximum number of events to return.', { minimum: 1, maximum: EVENTS_MAX, default: 100 }),
+    limit: integer('The maximum number of events to return.', {
+      minimum: 1,
+      maximum: EVENTS_MAX,
+      default: 100,
+    }),
   },
-  response: object('Events', 'A list of events, oldest first.', { events: list('The events.', event) }),
-  respond: ({ view }: EventFeedSource, { query: { limit, ...search } }) => ({
+  response: object('Events', 'A list of events, oldest first.', {
+    events: list('The events.', event),
+  }),
+  respond: ({ view }: EventFeedContext, { query: { limit, ...search } }) => ({
     events: view.recent(search, limit),
   }),
 })

@@ -1,9 +1,13 @@
-import { PeerLists, type PeerListsOptions, type PeerListsParts } from '../../rpc/peer-lists.ts'
+import {
+  PeerLists,
+  type PeerListsOptions,
+  type PeerListsDependencies,
+} from '../../rpc/peer-lists.ts'
 import type { EventBus } from '../../events/event-bus.ts'
 import { type PikoEvent, parseEvent } from '../../events/event.ts'
 import type { EventLog } from './event-log.ts'
 
-interface EventSharingOptions extends PeerListsParts, Pick<PeerListsOptions, 'met'> {
+interface EventSharingOptions extends PeerListsDependencies, Pick<PeerListsOptions, 'beforeRead'> {
   readonly bus: EventBus
   readonly log: EventLog
 }
@@ -19,43 +23,45 @@ export class EventSharing {
    * The IDs of events that were added to the log by a sync but never delivered on the bus. They are
    * delivered if the broadcast from their node still arrives.
    */
-  private readonly unheard = new Set<string>()
+  private readonly undeliveredIds = new Set<string>()
   /** Buffers local events until `start` is called. Undefined afterwards. */
-  private early: PikoEvent[] | undefined = []
+  private startupBuffer: PikoEvent[] | undefined = []
 
   constructor({ bus, log, ...options }: EventSharingOptions) {
     this.log = log
-    const received = (message: unknown) => {
+    const onMessage = (message: unknown) => {
       const event = parseEvent(message)
       if (event === undefined) return
       // Deduplicate by ID: two nodes that report the same change use the same ID.
-      if (this.unheard.delete(event.id) || !log.has(event.id)) bus.deliver(event)
+      if (this.undeliveredIds.delete(event.id) || !log.has(event.id)) bus.deliver(event)
     }
     this.shared = new PeerLists({
       ...options,
-      news: { name: 'events', received },
+      updates: { name: 'events', onMessage },
       digest: { name: 'event-log-digest', ids: () => log.all().map(({ id }) => id) },
-      lists: [{ name: 'event-log', items: () => log.all(), merge: (sent) => this.addMissed(sent) }],
+      lists: [
+        { name: 'event-log', items: () => log.all(), merge: (items) => this.addMissed(items) },
+      ],
     })
     bus.subscribe((event) => {
       log.add(event)
       if (event.nodeId !== bus.nodeId) return
-      if (this.early === undefined) this.shared.news.send(event)
-      else this.early.push(event)
+      if (this.startupBuffer === undefined) this.shared.updates.send(event)
+      else this.startupBuffer.push(event)
     })
   }
 
   /** Starts broadcasting. Call it once this node knows its peers. */
   start(): void {
-    for (const event of this.early ?? []) this.shared.news.send(event)
-    this.early = undefined
+    for (const event of this.startupBuffer ?? []) this.shared.updates.send(event)
+    this.startupBuffer = undefined
   }
 
-  private addMissed(sent: readonly unknown[]): void {
+  private addMissed(items: readonly unknown[]): void {
     const { log } = this
-    const missed = sent.flatMap((one) => parseEvent(one) ?? []).filter(({ id }) => !log.has(id))
+    const missed = items.flatMap((item) => parseEvent(item) ?? []).filter(({ id }) => !log.has(id))
     log.addMissed(missed)
-    for (const { id } of missed) this.unheard.add(id)
-    for (const id of this.unheard) if (!log.has(id)) this.unheard.delete(id)
+    for (const { id } of missed) this.undeliveredIds.add(id)
+    for (const id of this.undeliveredIds) if (!log.has(id)) this.undeliveredIds.delete(id)
   }
 }

@@ -1,9 +1,9 @@
 import type { EventSearch, EventStart } from './event-operations.ts'
 import type { EventStream } from '../../admin/api/event-stream.ts'
 import type { EventBus } from '../../events/event-bus.ts'
-import { isWanted } from '../../events/event-filter.ts'
+import { matchesFilter } from '../../events/event-filter.ts'
 import type { EventLog } from './event-log.ts'
-import { documentOf, type EventDocument, type PikoEvent } from '../../events/event.ts'
+import { toEventDocument, type EventDocument, type PikoEvent } from '../../events/event.ts'
 
 /** Serves the cluster's events to the admin API, both retained and live. */
 export class EventView {
@@ -17,7 +17,7 @@ export class EventView {
 
   recent(search: EventSearch, limit: number): readonly EventDocument[] {
     const events = this.log.all().filter((event) => matches(event, search))
-    return events.slice(Math.max(0, events.length - limit)).map(documentOf)
+    return events.slice(Math.max(0, events.length - limit)).map(toEventDocument)
   }
 
   /** Streams past events with backpressure, then live events, until the stream closes. */
@@ -28,22 +28,22 @@ export class EventView {
   ): Promise<void> {
     const send = (event: PikoEvent): void => {
       if (!matches(event, search)) return
-      const id = this.log.positionOf(event)
-      stream.send({ id, type: event.type, data: documentOf(event) })
+      const id = this.log.getPosition(event)
+      stream.send({ id, type: event.type, data: toEventDocument(event) })
     }
-    for (let past = this.pastOf(search, start); past.length > 0;) {
+    for (let backlog = this.getBacklog(search, start); backlog.length > 0;) {
       const { end } = this.log
-      for (const event of past) {
+      for (const event of backlog) {
         send(event)
         await stream.drained()
       }
-      past = this.log.after(end)
+      backlog = this.log.after(end)
     }
-    stream.mark(this.log.end)
+    stream.sendLastEventId(this.log.end)
     stream.onClose(this.bus.subscribe(send))
   }
 
-  private pastOf(search: EventSearch, { after, last }: EventStart): readonly PikoEvent[] {
+  private getBacklog(search: EventSearch, { after, last }: EventStart): readonly PikoEvent[] {
     if (after !== undefined) return this.log.after(after)
     const events = this.log.all().filter((event) => matches(event, search))
     return events.slice(Math.max(0, events.length - last))
@@ -53,5 +53,5 @@ export class EventView {
 function matches(event: PikoEvent, { types, tenant, subject }: EventSearch): boolean {
   const tenants = tenant === undefined ? [] : [tenant]
   const isSubject = subject === undefined || subject === event.subject
-  return isSubject && isWanted(event, { events: types, tenants })
+  return isSubject && matchesFilter(event, { events: types, tenants })
 }

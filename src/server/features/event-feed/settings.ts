@@ -8,7 +8,7 @@ export const eventsSection = section(
       max: '1h',
       help:
         'How long an endpoint must have no agents before it is reported as offline. Agents ' +
-          'that reconnect within this time cause no event.',
+        'that reconnect within this time cause no event.',
     }),
   },
   { help: 'The events reported by the API, `piko status events` and webhooks.' },

@@ -1,15 +1,19 @@
-import { ENDPOINT_FIELD, TENANT_FIELD } from '../../../protocol/header-fields.ts'
+import { ENDPOINT_HEADER, TENANT_HEADER } from '../../../protocol/piko-headers.ts'
 import { DENIALS } from '../../../auth/denial.ts'
-import { type Fields, fieldValues, isField } from '../../../http/fields.ts'
+import { type RawHeaders, headerValues, isHeader } from '../../../http/headers.ts'
 import { withoutHopByHop } from '../../../http/hop-by-hop.ts'
 import { type LocalReply, requestError } from '../../../net/http/local-reply.ts'
 import { clientNetwork } from '../../../std/client-network.ts'
 import { FairShares } from '../../../std/fair-shares.ts'
-import { fieldKind } from '../../edge/identity-fields.ts'
+import { getHeaderKind } from '../../edge/identity-headers.ts'
 import type { AccessMethod, Proof } from '../../access/access-method.ts'
 import type { Verdict, AccessRequest } from '../../access/access-request.ts'
 import type { AccessRule } from '../../access/rules/settings.ts'
-import { forwardedCaller, withoutNamed, withoutReserved } from '../../access/caller-fields.ts'
+import {
+  parseForwardAuthCaller,
+  withoutNamedHeaders,
+  withoutReservedHeaders,
+} from '../../access/caller-headers.ts'
 import { defineFeature, type NodeServices } from '../feature.ts'
 import { ForwardClient, type ForwardResponse } from './forward-client.ts'
 
@@ -35,24 +39,27 @@ class ForwardAuth implements AccessMethod {
     this.client = client
   }
 
-  async identify(asked: AccessRequest, rule: AccessRule): Promise<Proof | Verdict> {
+  async identify(accessRequest: AccessRequest, rule: AccessRule): Promise<Proof | Verdict> {
     const { forwardUrl } = rule
     const url = new URL(forwardUrl)
-    const failed = (reason: string): LocalReply => ({
+    const failureReply = (reason: string): LocalReply => ({
       ...DENIALS.unavailable,
       error: 'the forward server failed',
       detail: `${url.host}: ${reason}`,
     })
-    const client = clientNetwork(asked.clientAddress)
+    const client = clientNetwork(accessRequest.clientAddress)
     const shares = this.inFlight.get(forwardUrl) ?? new FairShares(IN_FLIGHT_MAX)
-    if (!shares.take(client)) return failed('too many requests wait for it')
+    if (!shares.tryAcquire(client)) return failureReply('too many requests wait for it')
     this.inFlight.set(forwardUrl, shares)
     try {
-      const response = await this.client.ask(url, questionFields(asked, rule, this.hostOf(asked)))
-      if (typeof response === 'string') return failed(response)
-      const { status, fields } = response
-      if (status >= 200 && status < 300) return proofOf(fields, asked, rule)
-      return refusalOf(response) ?? failed(`status ${status}`)
+      const response = await this.client.send(
+        url,
+        buildAuthHeaders(accessRequest, rule, this.getEndpointHost(accessRequest)),
+      )
+      if (typeof response === 'string') return failureReply(response)
+      const { status, fields: headers } = response
+      if (status >= 200 && status < 300) return toProof(headers, accessRequest, rule)
+      return toDenial(response) ?? failureReply(`status ${status}`)
     } finally {
       shares.release(client)
       if (shares.isUnused) this.inFlight.delete(forwardUrl)
@@ -68,9 +75,14 @@ class ForwardAuth implements AccessMethod {
    * Returns the endpoint's own host. The client's Host header is never trusted, because a host that
    * the auth server allows could be used to reach any endpoint.
    */
-  private hostOf({ request: { host, endpointId = '' }, routeKey, mount }: AccessRequest): string {
+  private getEndpointHost({
+    request: { host, endpointId = '' },
+    routeKey,
+    mount,
+  }: AccessRequest): string {
     const { publicOrigins } = this.node
-    const origin = publicOrigins.of(host, routeKey, mount) ?? publicOrigins.usualOf(routeKey)
+    const origin =
+      publicOrigins.getOrigin(host, routeKey, mount) ?? publicOrigins.getDefaultOrigin(routeKey)
     return origin === undefined ? encodeURIComponent(endpointId) : new URL(origin).host
   }
 }
@@ -90,39 +102,39 @@ export const forwardAuth = defineFeature({
  * Headers not sent to the auth server: those about the body, and those with which a client could
  * impersonate Piko.
  */
-const NOT_ASKED = /^(content-length|expect|accept-encoding|x.original.*)$/i
+const EXCLUDED_HEADERS = /^(content-length|expect|accept-encoding|x.original.*)$/i
 
 /**
  * Builds the headers of the auth subrequest: the client's headers, plus the request details in the
  * conventions of Traefik (X-Forwarded-*) and nginx (X-Original-*). `host` must be the endpoint's
  * own host, since the auth server selects its policy by it.
  */
-function questionFields(
-  asked: AccessRequest,
+function buildAuthHeaders(
+  accessRequest: AccessRequest,
   rule: AccessRule,
   host: string,
 ): Record<string, string[]> {
-  const { request, tenantId, clientAddress, isDoubtful, isSecure } = asked
+  const { request, tenantId, clientAddress, isAddressUnverified, isSecure } = accessRequest
   const { method, target, endpointId = '' } = request
   const scheme = isSecure ? 'https' : 'http'
-  const isAsked = (name: string): boolean =>
-    ['ordinary', 'authorization'].includes(fieldKind(name)) && !NOT_ASKED.test(name)
+  const isForwarded = (name: string): boolean =>
+    ['ordinary', 'authorization'].includes(getHeaderKind(name)) && !EXCLUDED_HEADERS.test(name)
   // Strip identity headers, or an auth server that echoes request headers would vouch for values
   // forged by the client.
-  const fields = withoutReserved(request.fields, [rule])
+  const headers = withoutReservedHeaders(request.headers, [rule])
   return {
-    ...byName(withoutHopByHop(fields), isAsked),
+    ...groupHeadersByName(withoutHopByHop(headers), isForwarded),
     'x-forwarded-method': [method],
     'x-forwarded-proto': [scheme],
     'x-forwarded-host': [host],
     'x-forwarded-uri': [target],
     // The auth server may have CIDR rules too. Without this header it would see this node's IP.
-    'x-forwarded-for': [isDoubtful ? '0.0.0.0' : clientAddress],
+    'x-forwarded-for': [isAddressUnverified ? '0.0.0.0' : clientAddress],
     'x-original-method': [method],
     'x-original-uri': [target],
     'x-original-url': [`${scheme}://${host}${target}`],
-    [ENDPOINT_FIELD]: [encodeURIComponent(endpointId)],
-    ...(tenantId !== '' && { [TENANT_FIELD]: [tenantId] }),
+    [ENDPOINT_HEADER]: [encodeURIComponent(endpointId)],
+    ...(tenantId !== '' && { [TENANT_HEADER]: [tenantId] }),
   }
 }
 
@@ -130,39 +142,52 @@ function questionFields(
  * Passes a redirect or denial through to the client unchanged. Returns undefined for any other
  * status, which counts as an auth server failure.
  */
-function refusalOf({ status, fields, body }: ForwardResponse): Verdict {
+function toDenial({ status, fields: headers, body }: ForwardResponse): Verdict {
   if (![301, 302, 303, 307, 308, 401, 403, 429].includes(status)) return undefined
-  const passed = byName(withoutHopByHop(fields), (name) => !/^(content-length|date)$/i.test(name))
-  return { status, error: 'refused by the forward server', kind: 'empty', fields: passed, body }
+  const passedHeaders = groupHeadersByName(
+    withoutHopByHop(headers),
+    (name) => !/^(content-length|date)$/i.test(name),
+  )
+  return {
+    status,
+    error: 'refused by the forward server',
+    kind: 'empty',
+    headers: passedHeaders,
+    body,
+  }
 }
 
-function proofOf(fields: Readonly<Fields>, { request }: AccessRequest, rule: AccessRule): Proof {
+function toProof(
+  headers: Readonly<RawHeaders>,
+  { request }: AccessRequest,
+  rule: AccessRule,
+): Proof {
   const names = rule.forwardHeaders
-  const passed = names.flatMap((name) => {
-    const value = fieldValues(fields, name.toLowerCase()).join(
-      isField(name, 'cookie') ? '; ' : ', ',
+  const passedHeaders = names.flatMap((name) => {
+    const value = headerValues(headers, name.toLowerCase()).join(
+      isHeader(name, 'cookie') ? '; ' : ', ',
     )
     return value === '' ? [] : [name, value]
   })
   // oauth2-proxy refreshes its session with a cookie, which shared caches must not store.
-  const cookies = fieldValues(fields, 'set-cookie').flatMap((cookie) => ['Set-Cookie', cookie])
+  const cookies = headerValues(headers, 'set-cookie').flatMap((cookie) => ['Set-Cookie', cookie])
   return {
-    way: 'forward',
-    caller: forwardedCaller(fields),
-    fields: withoutNamed(request.fields, names),
-    serviceFields: passed.length === 0 ? undefined : passed,
-    responseFields: cookies.length === 0 ? undefined : [...cookies, 'Cache-Control', 'private'],
+    method: 'forward',
+    caller: parseForwardAuthCaller(headers),
+    headers: withoutNamedHeaders(request.headers, names),
+    serviceHeaders: passedHeaders.length === 0 ? undefined : passedHeaders,
+    responseHeaders: cookies.length === 0 ? undefined : [...cookies, 'Cache-Control', 'private'],
   }
 }
 
-function byName(
-  fields: Readonly<Fields>,
+function groupHeadersByName(
+  headers: Readonly<RawHeaders>,
   isKept: (name: string) => boolean,
 ): Record<string, string[]> {
   const values = new Map<string, string[]>()
-  for (let i = 0; i < fields.length; i += 2) {
-    const name = (fields[i] as string).toLowerCase()
-    if (isKept(name)) values.set(name, [...(values.get(name) ?? []), fields[i + 1] as string])
+  for (let i = 0; i < headers.length; i += 2) {
+    const name = (headers[i] as string).toLowerCase()
+    if (isKept(name)) values.set(name, [...(values.get(name) ?? []), headers[i + 1] as string])
   }
   return Object.fromEntries(values)
 }

@@ -1,8 +1,8 @@
 import type { Agent, IncomingMessage } from 'node:http'
 import { isDeepStrictEqual } from 'node:util'
-import type { Fields } from '../../../http/fields.ts'
+import type { RawHeaders } from '../../../http/headers.ts'
 import type { Logger } from '../../../log/logger.ts'
-import { keptConnections, readBytes, sendRequest } from '../../../net/outbound/http-request.ts'
+import { createKeepAliveAgent, readBytes, sendRequest } from '../../../net/outbound/http-request.ts'
 import { SocketDialer } from '../../../net/socket/socket-dialer.ts'
 import { ClientTlsFiles, type ClientTlsSettings } from '../../../net/tls/client-tls-files.ts'
 import type { ClientTls } from '../../../net/tls/client-tls.ts'
@@ -10,16 +10,16 @@ import { explainTlsFailure } from '../../../net/tls/explain-failure.ts'
 import { describeError, errorCode, toError } from '../../../std/errors.ts'
 
 const TIMEOUT_MS = 5_000
-const IDLE_MAX = 32
+const IDLE_CONNECTIONS_MAX = 32
 /** The response body limit. Large enough for a sign-in page. */
 const BODY_BYTES_MAX = 256 * 1024
 
-const PLACE = 'proxy: forward: tls'
+const SETTINGS_PATH = 'proxy: forward: tls'
 
 /** A response from a forward auth server. */
 export interface ForwardResponse {
   readonly status: number
-  readonly fields: Readonly<Fields>
+  readonly fields: Readonly<RawHeaders>
   readonly body: Uint8Array
 }
 
@@ -34,8 +34,8 @@ export class ForwardClient {
   private readonly headBytesMax: number
   private readonly logger: Logger
   private readonly dialer = new SocketDialer()
-  private readonly plain = poolOf(undefined)
-  private secure = poolOf(undefined)
+  private readonly httpPool = createPool(undefined)
+  private httpsPool = createPool(undefined)
   private settings: ClientTlsSettings
   /** Undefined after a settings change, until the new TLS files have been loaded. */
   private files: ClientTlsFiles | undefined
@@ -45,7 +45,7 @@ export class ForwardClient {
     this.settings = settings
     this.headBytesMax = headBytesMax
     this.logger = logger
-    this.files = new ClientTlsFiles(settings, PLACE, logger)
+    this.files = new ClientTlsFiles(settings, SETTINGS_PATH, logger)
   }
 
   reload(settings: ClientTlsSettings): void {
@@ -58,23 +58,23 @@ export class ForwardClient {
    * Sends an auth subrequest. Resolves with the response, or with an error message if there is
    * none.
    */
-  async ask(url: URL, headers: Record<string, string[]>): Promise<ForwardResponse | string> {
+  async send(url: URL, headers: Record<string, string[]>): Promise<ForwardResponse | string> {
     const { dialer, headBytesMax } = this
     const signal = AbortSignal.timeout(TIMEOUT_MS)
     try {
-      const { tls, connections } = url.protocol === 'https:' ? this.securePool() : this.plain
-      const request = { url, headers, tls, dialer, signal, headBytesMax, isOfClient: true }
+      const { tls, connections } = url.protocol === 'https:' ? this.getHttpsPool() : this.httpPool
+      const request = { url, headers, tls, dialer, signal, headBytesMax, isOnBehalfOfClient: true }
       // Retry once on a new connection, since the server may have just closed the keep-alive
       // connection.
-      const again = async (error: unknown): Promise<IncomingMessage> => {
+      const retryOnReset = async (error: unknown): Promise<IncomingMessage> => {
         if (errorCode(error) !== 'ECONNRESET') throw error
         return sendRequest(request)
       }
-      const response = await sendRequest({ ...request, connections }).catch(again)
+      const response = await sendRequest({ ...request, connections }).catch(retryOnReset)
       const body = await readBytes(response, BODY_BYTES_MAX)
       return { status: response.statusCode ?? 0, fields: response.rawHeaders, body }
     } catch (error) {
-      return signal.aborted ? 'no response in time' : this.reasonOf(toError(error), url)
+      return signal.aborted ? 'no response in time' : this.describeFailure(toError(error), url)
     }
   }
 
@@ -83,18 +83,18 @@ export class ForwardClient {
    * connection never times out, so it could otherwise outlive the CA that verified it. Old
    * connections only finish their in-flight requests.
    */
-  private securePool(): Pool {
-    this.files ??= new ClientTlsFiles(this.settings, PLACE, this.logger)
+  private getHttpsPool(): Pool {
+    this.files ??= new ClientTlsFiles(this.settings, SETTINGS_PATH, this.logger)
     const tls = this.files.current
-    if (tls === this.secure.tls) return this.secure
-    const { connections } = this.secure
+    if (tls === this.httpsPool.tls) return this.httpsPool
+    const { connections } = this.httpsPool
     connections.maxFreeSockets = 0
     for (const socket of Object.values(connections.freeSockets).flat()) socket?.destroy()
-    this.secure = poolOf(tls)
-    return this.secure
+    this.httpsPool = createPool(tls)
+    return this.httpsPool
   }
 
-  private reasonOf(error: Error, { protocol }: URL): string {
+  private describeFailure(error: Error, { protocol }: URL): string {
     if (errorCode(error) === 'HPE_HEADER_OVERFLOW') {
       return 'the head of its response exceeds proxy.http.max_header_bytes'
     }
@@ -103,6 +103,6 @@ export class ForwardClient {
   }
 }
 
-function poolOf(tls: ClientTls | undefined): Pool {
-  return { tls, connections: keptConnections(IDLE_MAX) }
+function createPool(tls: ClientTls | undefined): Pool {
+  return { tls, connections: createKeepAliveAgent(IDLE_CONNECTIONS_MAX) }
 }

@@ -8,40 +8,40 @@ function request(path: string, more: Partial<CapturedRequestDocument> = {}) {
 
 /** All paths from a place on, page by page. */
 function pathsOf(log: CaptureLog, from = 0): string[] {
-  const page = log.page(from)
+  const page = log.readPage(from)
   const paths = page.requests.map(({ path }) => path)
   return page.hasMore ? [...paths, ...pathsOf(log, page.last)] : paths
 }
 
 test('CaptureLog: a reader gets each request exactly once, including those added later', () => {
   const log = new CaptureLog()
-  expect(log.page(0)).toMatchObject({ requests: [], hasMore: false, last: 0 })
+  expect(log.readPage(0)).toMatchObject({ requests: [], hasMore: false, last: 0 })
   log.add(request('/1'))
   log.add(request('/2'))
-  const { requests, last } = log.page(0)
+  const { requests, last } = log.readPage(0)
   expect(requests).toEqual([request('/1'), request('/2')])
   log.add(request('/3'))
-  expect(log.page(last)).toMatchObject({ requests: [{ path: '/3' }], total: 3, dropped: 0 })
+  expect(log.readPage(last)).toMatchObject({ requests: [{ path: '/3' }], total: 3, dropped: 0 })
 })
 
 test('CaptureLog: splits large requests across several pages', () => {
   const log = new CaptureLog()
   const paths = Array.from({ length: 20 }, (_, i) => `/${i}`.padEnd(50_000, 'x'))
   for (const path of paths) log.add(request(path))
-  expect(log.page(0).requests).toHaveLength(2)
+  expect(log.readPage(0).requests).toHaveLength(2)
   expect(pathsOf(log)).toEqual(paths)
 })
 
 test('CaptureLog: evicts the oldest requests when the count or byte limit is exceeded', () => {
   const many = new CaptureLog()
   for (let i = 0; i < REQUESTS_MAX + 2; i++) many.add(request(`/${i}`))
-  expect(many.page(0)).toMatchObject({ total: REQUESTS_MAX, dropped: 2 })
+  expect(many.readPage(0)).toMatchObject({ total: REQUESTS_MAX, dropped: 2 })
   expect(pathsOf(many)[0]).toBe('/2')
   expect(pathsOf(many, REQUESTS_MAX)).toEqual([`/${REQUESTS_MAX}`, `/${REQUESTS_MAX + 1}`])
 
   const large = new CaptureLog()
   for (let i = 0; i < 300; i++) large.add(request('x'.repeat(60_000)))
-  const { total, dropped } = large.page(0)
+  const { total, dropped } = large.readPage(0)
   expect(total + dropped).toBe(300)
   expect(total).toBe(
     Math.floor((8 * 1024 * 1024) / JSON.stringify(request('x'.repeat(60_000))).length),
@@ -52,13 +52,13 @@ test('CaptureLog: an oversized request loses its headers but keeps its request l
   const log = new CaptureLog()
   const headers = { 'X-Long': ['x'.repeat(REQUEST_BYTES_MAX)] }
   log.add(request('/a', { status: 431, request_headers: headers }))
-  expect(log.page(0).requests).toMatchObject([{ path: '/a', status: 431, request_headers: {} }])
+  expect(log.readPage(0).requests).toMatchObject([{ path: '/a', status: 431, request_headers: {} }])
 })
 
 test('joinParts: defers parts over the size limit to the next page', () => {
   const logs = Array.from({ length: 20 }, () => new CaptureLog())
   for (const log of logs) log.add(request('x'.repeat(60_000)))
-  const parts = joinParts(logs.map((log) => log.page(0)))
+  const parts = joinParts(logs.map((log) => log.readPage(0)))
   expect(parts.filter(({ requests }) => requests.length > 0)).toHaveLength(17)
   expect(parts[19]).toMatchObject({ last: 0, hasMore: true })
 })

@@ -12,7 +12,7 @@ const PAGE_BYTES = 128 * 1024
 const NODE_PAGE_BYTES = 1024 * 1024
 
 /** The length to which the path of an oversized request is truncated. */
-const PATH_SHOWN_MAX = 1_000
+const TRUNCATED_PATH_MAX = 1_000
 
 /** One process's part of a page of captured requests. */
 export interface CapturePart {
@@ -51,21 +51,21 @@ export class CaptureLog {
   }
 
   /** Returns a page of the requests after the given sequence number. */
-  page(after: number): CapturePart {
+  readPage(after: number): CapturePart {
     const { id: logId, requests, last: newest } = this
-    const found: CapturedRequestDocument[] = []
+    const pageRequests: CapturedRequestDocument[] = []
     let byteLength = 0
     let last = after
     for (let number = Math.max(after, newest - requests.size) + 1; number <= newest; number++) {
       const json = requests.get(number) as Buffer
       byteLength += json.length
       if (byteLength > PAGE_BYTES) break
-      found.push(JSON.parse(json.toString()) as CapturedRequestDocument)
+      pageRequests.push(JSON.parse(json.toString()) as CapturedRequestDocument)
       last = number
     }
     return {
       logId,
-      requests: found,
+      requests: pageRequests,
       byteLength,
       after,
       last,
@@ -92,8 +92,8 @@ export function joinParts(parts: readonly CapturePart[]): CapturePart[] {
 function encode(request: CapturedRequestDocument): Buffer {
   const json = Buffer.from(JSON.stringify(request))
   if (json.length <= REQUEST_BYTES_MAX) return json
-  const { request_body: _, response_body: __, ...others } = request
-  const path = request.path.slice(0, PATH_SHOWN_MAX)
-  const short = { ...others, path, request_headers: {}, response_headers: {} }
-  return Buffer.from(JSON.stringify(short))
+  const { request_body: _, response_body: __, ...rest } = request
+  const path = request.path.slice(0, TRUNCATED_PATH_MAX)
+  const truncated = { ...rest, path, request_headers: {}, response_headers: {} }
+  return Buffer.from(JSON.stringify(truncated))
 }

@@ -1,12 +1,12 @@
 import { parseDuration } from '../../../std/duration.ts'
 import {
   missingNode,
-  WRITTEN,
+  WRITE_RESULT_PROPERTIES,
   type EndpointName,
   ENDPOINT_PARAMETERS,
-} from '../../admin/api/members.ts'
+} from '../../admin/api/property-schemas.ts'
 import { ApiError, operation } from '../../admin/api/operation.ts'
-import { requestMembers } from './request-operations.ts'
+import { requestProperties } from './request-operations.ts'
 import {
   flag,
   integer,
@@ -17,10 +17,10 @@ import {
   optional,
   text,
   time,
-  type ValueOf,
+  type InferValue,
 } from '../../admin/api/schema.ts'
 
-const members = {
+const captureProperties = {
   endpoint_id: text('The endpoint ID.'),
   tenant_id: text("The endpoint's tenant; empty if it has none."),
   since: time('When the capture started.'),
@@ -29,7 +29,7 @@ const members = {
   kept_until: time('When the capture and its requests will be deleted.'),
 }
 
-const capture = object('Capture', "A capture of an endpoint's requests.", members)
+const capture = object('Capture', "A capture of an endpoint's requests.", captureProperties)
 
 const captures = object('Captures', 'All captures, including finished ones.', {
   captures: list('The captures.', capture),
@@ -37,18 +37,20 @@ const captures = object('Captures', 'All captures, including finished ones.', {
 
 const body = object('CapturedBody', 'The start of a body, after decoding its `Content-Encoding`.', {
   text: optional(text('The first 4 KiB of a text body.')),
-  base64: optional(text('The first 4 KiB in base64, if the body is binary or its encoding is unknown.')),
+  base64: optional(
+    text('The first 4 KiB in base64, if the body is binary or its encoding is unknown.'),
+  ),
   truncated: flag('Whether the body was truncated.'),
 })
 
 const capturedRequest = object('CapturedRequest', 'A captured request.', {
-  ...requestMembers,
+  ...requestProperties,
   request_body: optional(body),
   response_body: optional(body),
 })
 
 const capturedRequests = object('CapturedRequests', 'A capture and one page of its requests.', {
-  ...members,
+  ...captureProperties,
   bodies: flag('Whether the responding node records bodies (`admin.inspector.bodies`).'),
   requests: list('The requests after the cursor, oldest first.', capturedRequest),
   total: integer('The number of requests that the nodes hold for this capture.'),
@@ -58,19 +60,23 @@ const capturedRequests = object('CapturedRequests', 'A capture and one page of i
   missing_nodes: list('Nodes that did not respond. Their requests are missing.', missingNode),
 })
 
-const deleted = object('DeletedCapture', 'The capture and its requests are deleted.', WRITTEN)
+const deleted = object(
+  'DeletedCapture',
+  'The capture and its requests are deleted.',
+  WRITE_RESULT_PROPERTIES,
+)
 
-export type CaptureDocument = ValueOf<typeof capture>
-export type CapturesDocument = ValueOf<typeof captures>
-export type CapturedBodyDocument = ValueOf<typeof body>
-export type CapturedRequestDocument = ValueOf<typeof capturedRequest>
-export type CapturedRequestsDocument = ValueOf<typeof capturedRequests>
-export type DeletedCaptureDocument = ValueOf<typeof deleted>
+export type CaptureDocument = InferValue<typeof capture>
+export type CapturesDocument = InferValue<typeof captures>
+export type CapturedBodyDocument = InferValue<typeof body>
+export type CapturedRequestDocument = InferValue<typeof capturedRequest>
+export type CapturedRequestsDocument = InferValue<typeof capturedRequests>
+export type DeletedCaptureDocument = InferValue<typeof deleted>
 
 /**
  * Manages captures. `stop`, `delete` and `read` return undefined if the endpoint has no capture.
  */
-export interface CaptureSource {
+export interface CaptureStore {
   list(): CapturesDocument
   begin(name: EndpointName, durationMs: number): Promise<CaptureDocument | ApiError>
   stop(name: EndpointName): Promise<CaptureDocument | undefined>
@@ -87,7 +93,7 @@ const listCaptures = operation({
   scope: 'local',
   summary: 'Lists the request captures.',
   response: captures,
-  respond: (source: CaptureSource) => source.list(),
+  respond: (store: CaptureStore) => store.list(),
 })
 
 const startCapture = operation({
@@ -98,21 +104,24 @@ const startCapture = operation({
   summary: "Starts recording all of an endpoint's requests for a limited time.",
   description:
     "Within 2 s, all nodes start recording the endpoint's requests as they complete and its " +
-      'connections as they open. Headers are recorded with credentials redacted. If ' +
-      '`admin.inspector.bodies` is set, the first 4 KiB of each body are recorded too. ' +
-      'Replaces a finished capture of the same endpoint.',
+    'connections as they open. Headers are recorded with credentials redacted. If ' +
+    '`admin.inspector.bodies` is set, the first 4 KiB of each body are recorded too. ' +
+    'Replaces a finished capture of the same endpoint.',
   ...ENDPOINT_PARAMETERS,
   body: object('CaptureRequest', 'The duration of the capture.', {
     for: optional(nonEmpty(text('How long to record, at most `5m`. Defaults to `1m`.'))),
   }),
   auditFields: ({ for: duration = '1m' }) => ({ duration }),
   response: capture,
-  respond: async (source: CaptureSource, { params: { id }, query: { tenant }, body: asked }) => {
-    const durationMs = parseDuration(asked.for ?? '1m')
+  respond: async (
+    store: CaptureStore,
+    { params: { id }, query: { tenant }, body: requestBody },
+  ) => {
+    const durationMs = parseDuration(requestBody.for ?? '1m')
     if (durationMs === undefined || durationMs <= 0 || durationMs > DURATION_MAX_MS) {
       return new ApiError(400, 'for must be a duration above 0 of at most 5m: 1m')
     }
-    return source.begin({ id, tenant }, durationMs)
+    return store.begin({ id, tenant }, durationMs)
   },
 })
 
@@ -124,8 +133,8 @@ const stopCapture = operation({
   summary: 'Stops a capture early and keeps its requests.',
   ...ENDPOINT_PARAMETERS,
   response: capture,
-  respond: async (source: CaptureSource, { params: { id }, query: { tenant } }) =>
-    (await source.stop({ id, tenant })) ?? noCapture(id),
+  respond: async (store: CaptureStore, { params: { id }, query: { tenant } }) =>
+    (await store.stop({ id, tenant })) ?? noCapture(id),
 })
 
 const deleteCapture = operation({
@@ -136,8 +145,8 @@ const deleteCapture = operation({
   summary: 'Deletes a capture and its requests, even if it is still running.',
   ...ENDPOINT_PARAMETERS,
   response: deleted,
-  respond: async (source: CaptureSource, { params: { id }, query: { tenant } }) =>
-    (await source.delete({ id, tenant })) ?? noCapture(id),
+  respond: async (store: CaptureStore, { params: { id }, query: { tenant } }) =>
+    (await store.delete({ id, tenant })) ?? noCapture(id),
 })
 
 const readCapture = operation({
@@ -148,20 +157,20 @@ const readCapture = operation({
   summary: "Returns a capture's requests, even while it is running.",
   description:
     'Each node keeps its most recent requests in memory (up to 5,000 requests or 8 MiB) for ' +
-      'an hour after the capture ends.',
+    'an hour after the capture ends.',
   params: ENDPOINT_PARAMETERS.params,
   query: {
     ...ENDPOINT_PARAMETERS.query,
     cursor: optional(mayBeEmpty(text('The `next` or `latest` value from an earlier response.'))),
   },
   response: capturedRequests,
-  respond: async (source: CaptureSource, { params: { id }, query: { tenant, cursor } }) =>
-    (await source.read({ id, tenant }, cursor)) ?? noCapture(id),
+  respond: async (store: CaptureStore, { params: { id }, query: { tenant, cursor } }) =>
+    (await store.read({ id, tenant }, cursor)) ?? noCapture(id),
 })
 
 function noCapture(id: string): ApiError {
-  const shown = JSON.stringify(id.slice(0, 100))
-  return new ApiError(404, `endpoint ${shown} has no capture; GET /api/v1/captures lists all`)
+  const quotedId = JSON.stringify(id.slice(0, 100))
+  return new ApiError(404, `endpoint ${quotedId} has no capture; GET /api/v1/captures lists all`)
 }
 
 export const CAPTURE_OPERATIONS = [

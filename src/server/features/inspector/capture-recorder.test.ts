@@ -3,7 +3,7 @@ import { beforeEach, expect, test, vi } from 'vitest'
 import { asRouteKey } from '../../../cluster/route-key.ts'
 import type { EdgeRequest } from '../../edge/edge-request.ts'
 import type { Outcome } from '../../routing/client-exchange.ts'
-import { routeKeyOf } from '../../tenants/route-key.ts'
+import { toRouteKey } from '../../tenants/route-key.ts'
 import { TenantDirectory } from '../../tenants/tenant-directory.ts'
 import { CaptureRecorder, BODY_BYTES_MAX, BodyExcerpt } from './capture-recorder.ts'
 
@@ -29,7 +29,7 @@ function outcomeOf(endpointId = 'shop', tenantId?: string): Outcome {
   return {
     request,
     status: 200,
-    responseFields: ['Set-Cookie', 's3cret', 'X-Served-By', 'vm1'],
+    responseHeaders: ['Set-Cookie', 's3cret', 'X-Served-By', 'vm1'],
     requestBytes: 0,
     responseBytes: 3,
     attempts: 1,
@@ -40,7 +40,8 @@ function outcomeOf(endpointId = 'shop', tenantId?: string): Outcome {
 
 function recorderOf({ bodies = false } = {}) {
   const recorder = new CaptureRecorder({ nodeId: 'n1', bodies, tenants: new TenantDirectory([]) })
-  const recorded = (routeKey = SHOP, id = 'a') => recorder.logOf(routeKey, id)?.page(0).requests
+  const recorded = (routeKey = SHOP, id = 'a') =>
+    recorder.getLog(routeKey, id)?.readPage(0).requests
   return { recorder, recorded }
 }
 
@@ -63,7 +64,7 @@ test('CaptureRecorder: records all headers and redacts credentials', () => {
 
 test('CaptureRecorder: records only the captured endpoint in the captured tenant', () => {
   const { recorder, recorded } = recorderOf()
-  const ofAcme = routeKeyOf('acme', 'shop')
+  const ofAcme = toRouteKey('acme', 'shop')
   recorder.set(ofAcme, TERMS)
   recorder.finished(outcomeOf('shop'), { durationMs: 1 })
   recorder.finished(outcomeOf('shop', 'globex'), { durationMs: 1 })
@@ -115,7 +116,7 @@ test('CaptureRecorder: records bodies only if the setting is enabled', () => {
 function shown(pieces: readonly (string | Uint8Array)[], coding = '') {
   const excerpt = new BodyExcerpt()
   for (const piece of pieces) excerpt.add(Buffer.from(piece))
-  return excerpt.shown(['Content-Encoding', coding])
+  return excerpt.toDocument(['Content-Encoding', coding])
 }
 
 test('BodyExcerpt: shows a body as text, and omits a missing body', () => {
@@ -146,7 +147,7 @@ test('BodyExcerpt: copies the bytes, since buffers are reused', () => {
   const excerpt = new BodyExcerpt()
   excerpt.add(buffer)
   buffer.fill('x')
-  expect(excerpt.shown([])).toMatchObject({ text: 'first' })
+  expect(excerpt.toDocument([])).toMatchObject({ text: 'first' })
 })
 
 test('BodyExcerpt: decodes the content encoding, even for a truncated body', () => {

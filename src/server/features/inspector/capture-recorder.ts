@@ -1,8 +1,8 @@
 import { brotliDecompressSync, constants, gunzipSync, inflateSync } from 'node:zlib'
 import type { RouteKey } from '../../../cluster/route-key.ts'
-import { type Fields, fieldValue } from '../../../http/fields.ts'
+import { type RawHeaders, headerValue } from '../../../http/headers.ts'
 import type { EdgeRequest } from '../../edge/edge-request.ts'
-import type { RequestUse, RequestWatcher } from '../../proxy/request-telemetry.ts'
+import type { RequestUsage, RequestWatcher } from '../../proxy/request-telemetry.ts'
 import type { BodyObserver, Outcome } from '../../routing/client-exchange.ts'
 import type { TenantDirectory } from '../../tenants/tenant-directory.ts'
 import { TIMER_MAX_MS } from '../../../std/duration.ts'
@@ -11,7 +11,7 @@ import type { CapturedBodyDocument } from './capture-operations.ts'
 import { RequestDocuments } from './request-documents.ts'
 
 /** A capture's ID and schedule, as replicated to all nodes. Times are Unix time in ms. */
-export interface CaptureTerms {
+export interface CaptureSchedule {
   /** Unique per capture, even for the same endpoint. */
   readonly id: string
   readonly untilMs: number
@@ -20,7 +20,7 @@ export interface CaptureTerms {
 }
 
 interface Recording {
-  terms: CaptureTerms
+  schedule: CaptureSchedule
   readonly log: CaptureLog
   expiry: NodeJS.Timeout
 }
@@ -29,7 +29,7 @@ export interface CaptureRecorderOptions {
   readonly nodeId: string
   /** Whether bodies are recorded. */
   readonly bodies: boolean
-  readonly tenants: Pick<TenantDirectory, 'routeKeyOf'>
+  readonly tenants: Pick<TenantDirectory, 'toRouteKey'>
 }
 
 /**
@@ -51,13 +51,13 @@ export class CaptureRecorder implements RequestWatcher {
   }
 
   /** Starts a capture, or updates the end time of an existing one. */
-  set(routeKey: RouteKey, terms: CaptureTerms): void {
-    const known = this.recordings.get(routeKey)
-    clearTimeout(known?.expiry)
-    const keptMs = Math.min(terms.keptUntilMs - Date.now(), TIMER_MAX_MS)
-    const expiry = setTimeout(() => this.delete(routeKey), keptMs).unref()
-    const log = known?.terms.id === terms.id ? known.log : new CaptureLog()
-    this.recordings.set(routeKey, { terms, log, expiry })
+  set(routeKey: RouteKey, schedule: CaptureSchedule): void {
+    const existing = this.recordings.get(routeKey)
+    clearTimeout(existing?.expiry)
+    const ttlMs = Math.min(schedule.keptUntilMs - Date.now(), TIMER_MAX_MS)
+    const expiry = setTimeout(() => this.delete(routeKey), ttlMs).unref()
+    const log = existing?.schedule.id === schedule.id ? existing.log : new CaptureLog()
+    this.recordings.set(routeKey, { schedule, log, expiry })
     this.isActive = true
   }
 
@@ -71,53 +71,58 @@ export class CaptureRecorder implements RequestWatcher {
    * Returns the capture's log, or undefined if the capture has not been replicated to this process
    * yet.
    */
-  logOf(routeKey: RouteKey, captureId: string): CaptureLog | undefined {
+  getLog(routeKey: RouteKey, captureId: string): CaptureLog | undefined {
     const recording = this.recordings.get(routeKey)
-    return recording?.terms.id === captureId ? recording.log : undefined
+    return recording?.schedule.id === captureId ? recording.log : undefined
   }
 
   bodyObserver(request: EdgeRequest): BodyObserver | undefined {
     if (!this.options.bodies) return undefined
-    if (this.recordingOf(this.keyOf(request), Date.now()) === undefined) return undefined
+    if (this.findRecording(this.getRouteKey(request), Date.now()) === undefined) return undefined
     const bodies = new CapturedBodies()
     this.bodies.set(request, bodies)
     return bodies
   }
 
   /** An upgraded connection may last for days, so it is recorded when it opens. */
-  connected(outcome: Outcome, useSoFar: () => RequestUse): void {
+  connected(outcome: Outcome, useSoFar: () => RequestUsage): void {
     this.record(outcome, useSoFar().durationMs)
   }
 
-  finished(outcome: Outcome, { durationMs }: RequestUse): void {
+  finished(outcome: Outcome, { durationMs }: RequestUsage): void {
     if (outcome.status !== 101) this.record(outcome, durationMs)
   }
 
   private record(outcome: Outcome, durationMs: number): void {
-    const { request, responseFields } = outcome
-    const routeKey = outcome.routeKey ?? this.keyOf(request)
-    const recording = this.recordingOf(routeKey, Date.now() - durationMs)
+    const { request, responseHeaders } = outcome
+    const routeKey = outcome.routeKey ?? this.getRouteKey(request)
+    const recording = this.findRecording(routeKey, Date.now() - durationMs)
     if (recording === undefined) return
     const bodies = this.bodies.get(request)
     recording.log.add({
-      ...this.documents.of(outcome, durationMs),
-      request_body: bodies?.request.shown(request.fields),
-      response_body: bodies?.response.shown(responseFields),
+      ...this.documents.build(outcome, durationMs),
+      request_body: bodies?.request.toDocument(request.headers),
+      response_body: bodies?.response.toDocument(responseHeaders),
     })
   }
 
   /**
    * Returns the route key that a request asks for. The tenant is unknown if the token was rejected.
    */
-  private keyOf({ endpointId, tenantId = '' }: EdgeRequest): RouteKey | undefined {
+  private getRouteKey({ endpointId, tenantId = '' }: EdgeRequest): RouteKey | undefined {
     if (endpointId === undefined) return undefined
-    return this.options.tenants.routeKeyOf(tenantId, endpointId)
+    return this.options.tenants.toRouteKey(tenantId, endpointId)
   }
 
   /** Returns the recording that covers a request which started at `startedAtMs`. */
-  private recordingOf(routeKey: RouteKey | undefined, beganAtMs: number): Recording | undefined {
+  private findRecording(
+    routeKey: RouteKey | undefined,
+    startedAtMs: number,
+  ): Recording | undefined {
     const recording = routeKey && this.recordings.get(routeKey)
-    return recording === undefined || beganAtMs > recording.terms.untilMs ? undefined : recording
+    return recording === undefined || startedAtMs > recording.schedule.untilMs
+      ? undefined
+      : recording
   }
 }
 
@@ -165,32 +170,32 @@ const BINARY = /[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]/
 
 /** Keeps the first BODY_BYTES_MAX bytes of a body. */
 export class BodyExcerpt {
-  private readonly pieces: Uint8Array[] = []
+  private readonly chunks: Uint8Array[] = []
   private keptBytes = 0
-  private isCut = false
+  private isTruncated = false
 
   add(bytes: Uint8Array): void {
-    const piece = bytes.subarray(0, BODY_BYTES_MAX - this.keptBytes)
-    if (piece.length < bytes.length) this.isCut = true
-    if (piece.length === 0) return
-    this.keptBytes += piece.length
+    const chunk = bytes.subarray(0, BODY_BYTES_MAX - this.keptBytes)
+    if (chunk.length < bytes.length) this.isTruncated = true
+    if (chunk.length === 0) return
+    this.keptBytes += chunk.length
     // Copy the bytes, because the connection reuses its buffer.
-    this.pieces.push(Buffer.from(piece))
+    this.chunks.push(Buffer.from(chunk))
   }
 
   /**
    * Returns the excerpt in API form, decoded according to `Content-Encoding` in `headers`. Returns
    * undefined if there is no body.
    */
-  shown(fields: Readonly<Fields>): CapturedBodyDocument | undefined {
+  toDocument(headers: Readonly<RawHeaders>): CapturedBodyDocument | undefined {
     if (this.keptBytes === 0) return undefined
-    const sent = Buffer.concat(this.pieces)
-    const coding = fieldValue(fields, 'content-encoding')?.trim().toLowerCase() ?? ''
-    const decoded = decode(sent, coding)
+    const raw = Buffer.concat(this.chunks)
+    const coding = headerValue(headers, 'content-encoding')?.trim().toLowerCase() ?? ''
+    const decoded = decode(raw, coding)
     const excerpt = decoded.subarray(0, BODY_BYTES_MAX)
     return {
-      ...(textOf(excerpt) ?? { base64: Buffer.from(excerpt).toString('base64') }),
-      truncated: this.isCut || excerpt.length < decoded.length,
+      ...(decodeText(excerpt) ?? { base64: Buffer.from(excerpt).toString('base64') }),
+      truncated: this.isTruncated || excerpt.length < decoded.length,
     }
   }
 }
@@ -206,7 +211,7 @@ function decode(bytes: Uint8Array, coding: string): Uint8Array {
 }
 
 /** Decodes UTF-8 text. Returns undefined if the bytes are binary. */
-function textOf(bytes: Uint8Array): { readonly text: string } | undefined {
+function decodeText(bytes: Uint8Array): { readonly text: string } | undefined {
   try {
     // Use stream mode, because the last character may be truncated.
     const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes, { stream: true })

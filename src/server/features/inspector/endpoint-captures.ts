@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto'
 import { asRouteKey } from '../../../cluster/route-key.ts'
-import { shaped, jsonOf } from '../../../std/shape.ts'
-import { type EndpointName, endpointError } from '../../admin/api/members.ts'
-import { timeText } from '../../admin/api/schema.ts'
+import { shapeValidator, tryParseJson } from '../../../std/shape.ts'
+import { type EndpointName, validateEndpoint } from '../../admin/api/property-schemas.ts'
+import { formatTimestamp } from '../../admin/api/schema.ts'
 import { defineCall, handler } from '../../rpc/call.ts'
 import { defineRecordKind, recordHandler, type LiveRecord } from '../../records/record-kind.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
@@ -11,7 +11,7 @@ import {
   type CapturedRequestsDocument,
   type CapturesDocument,
   type DeletedCaptureDocument,
-  type CaptureSource,
+  type CaptureStore,
   CAPTURE_OPERATIONS,
 } from './capture-operations.ts'
 import { ApiError } from '../../admin/api/operation.ts'
@@ -21,15 +21,15 @@ import { type CapturePart, joinParts } from './capture-log.ts'
 import { CaptureRecorder } from './capture-recorder.ts'
 
 /** The record of an endpoint's capture, keyed by route key. Times are Unix time in ms. */
-interface Terms {
+interface CaptureRecord {
   readonly id: string
   readonly sinceMs: number
   readonly untilMs: number
 }
 
-const CAPTURE = defineRecordKind<Terms>({
+const CAPTURE = defineRecordKind<CaptureRecord>({
   name: 'capture',
-  parse: shaped({ id: 'text', sinceMs: 'integer', untilMs: 'integer' }),
+  parse: shapeValidator({ id: 'text', sinceMs: 'integer', untilMs: 'integer' }),
   budget: 10_000,
 })
 
@@ -39,14 +39,14 @@ const CAPTURE = defineRecordKind<Terms>({
  */
 const READ_CALL = defineCall({
   name: 'captured-requests',
-  parse: shaped({ routeKey: 'text', captureId: 'text', after: 'object' }),
+  parse: shapeValidator({ routeKey: 'text', captureId: 'text', after: 'object' }),
   // Requests are private, so untrusted peers that can reach the gossip port must not read them.
   needsSecret: true,
   merge: (results: readonly CapturePart[][]) => joinParts(results.flat()),
 })
 
 /** How long requests are kept after their capture ends. */
-const KEPT_MS = 3_600_000
+const RETENTION_MS = 3_600_000
 
 /**
  * The maximum number of captures, since each can use its full memory allowance in every process.
@@ -57,18 +57,18 @@ const CAPTURES_MAX = 4
  * Lets operators capture an endpoint's requests. A replicated record tells all nodes, including
  * those that join later, how long to record. Each node stores what it records and serves it by RPC.
  */
-class EndpointCaptures implements CaptureSource {
+class EndpointCaptures implements CaptureStore {
   readonly handlers = [
     handler(READ_CALL, ({ routeKey, captureId, after }) => {
-      const log = this.watcher.logOf(asRouteKey(routeKey), captureId)
-      return log === undefined ? [] : [log.page(Number(after[log.id] ?? 0))]
+      const log = this.watcher.getLog(asRouteKey(routeKey), captureId)
+      return log === undefined ? [] : [log.readPage(Number(after[log.id] ?? 0))]
     }),
   ]
   readonly recordHandlers = [
     recordHandler(CAPTURE, (key, record) => {
       if (record === undefined) return this.watcher.delete(asRouteKey(key))
-      const terms = { ...record.value, keptUntilMs: record.expiresAtMs ?? 0 }
-      return this.watcher.set(asRouteKey(key), terms)
+      const schedule = { ...record.value, keptUntilMs: record.expiresAtMs ?? 0 }
+      return this.watcher.set(asRouteKey(key), schedule)
     }),
   ]
   /** Holds the requests captured by this process. */
@@ -86,21 +86,21 @@ class EndpointCaptures implements CaptureSource {
   }
 
   list(): CapturesDocument {
-    return { captures: this.node.records.list(CAPTURE).map(documentOf) }
+    return { captures: this.node.records.list(CAPTURE).map(toCaptureDocument) }
   }
 
   async begin(name: EndpointName, durationMs: number): Promise<CaptureDocument | ApiError> {
     const { tenants } = this.node
-    const error = endpointError(tenants, name.tenant, name.id)
+    const error = validateEndpoint(tenants, name.tenant, name.id)
     if (error !== undefined) return error
-    const routeKey = tenants.routeKeyOf(name.tenant, name.id)
-    const others = this.list().captures
-    const known = this.find(name)
-    if (known !== undefined && documentOf(known).running) {
+    const routeKey = tenants.toRouteKey(name.tenant, name.id)
+    const allCaptures = this.list().captures
+    const existing = this.find(name)
+    if (existing !== undefined && toCaptureDocument(existing).running) {
       return new ApiError(409, 'the endpoint is being captured; stop that capture first')
     }
-    if (known === undefined && others.length >= CAPTURES_MAX) {
-      const ids = others.map(({ endpoint_id: id }) => JSON.stringify(id)).join(', ')
+    if (existing === undefined && allCaptures.length >= CAPTURES_MAX) {
+      const ids = allCaptures.map(({ endpoint_id: id }) => JSON.stringify(id)).join(', ')
       return new ApiError(409, `there are ${CAPTURES_MAX} captures already; delete one of ${ids}`)
     }
     const sinceMs = Date.now()
@@ -109,30 +109,31 @@ class EndpointCaptures implements CaptureSource {
   }
 
   async stop(name: EndpointName): Promise<CaptureDocument | undefined> {
-    const known = this.find(name)
-    if (known === undefined || !documentOf(known).running) return known && documentOf(known)
-    return this.write(known.key, { ...known.value, untilMs: Date.now() })
+    const existing = this.find(name)
+    if (existing === undefined || !toCaptureDocument(existing).running)
+      return existing && toCaptureDocument(existing)
+    return this.write(existing.key, { ...existing.value, untilMs: Date.now() })
   }
 
   async delete(name: EndpointName): Promise<DeletedCaptureDocument | undefined> {
-    const known = this.find(name)
-    return known && this.node.records.delete(CAPTURE, known.key)
+    const existing = this.find(name)
+    return existing && this.node.records.delete(CAPTURE, existing.key)
   }
 
   async read(name: EndpointName, cursor?: string): Promise<CapturedRequestsDocument | undefined> {
-    const known = this.find(name)
-    if (known === undefined) return undefined
+    const existing = this.find(name)
+    if (existing === undefined) return undefined
     const { table, calls, config } = this.node
-    const after = readCursor(cursor)
-    const question = { routeKey: known.key, captureId: known.value.id, after }
-    const { results, missing } = await gather(calls, reachableIds(table), READ_CALL, question)
+    const after = parseCursor(cursor)
+    const query = { routeKey: existing.key, captureId: existing.value.id, after }
+    const { results, missing } = await gather(calls, reachableIds(table), READ_CALL, query)
     const parts = results.flat()
-    const latest = cursorOf({
+    const latest = encodeCursor({
       ...after,
       ...Object.fromEntries(parts.map(({ logId, last }) => [logId, last])),
     })
     return {
-      ...documentOf(known),
+      ...toCaptureDocument(existing),
       bodies: config.admin.inspector.bodies,
       requests: parts
         .flatMap(({ requests }) => requests)
@@ -145,15 +146,15 @@ class EndpointCaptures implements CaptureSource {
     }
   }
 
-  private find({ tenant, id }: EndpointName): LiveRecord<Terms> | undefined {
+  private find({ tenant, id }: EndpointName): LiveRecord<CaptureRecord> | undefined {
     const { records, tenants } = this.node
-    return records.get(CAPTURE, tenants.routeKeyOf(tenant, id))
+    return records.get(CAPTURE, tenants.toRouteKey(tenant, id))
   }
 
-  private async write(key: string, value: Terms): Promise<CaptureDocument> {
-    const expiresAtMs = value.untilMs + KEPT_MS
+  private async write(key: string, value: CaptureRecord): Promise<CaptureDocument> {
+    const expiresAtMs = value.untilMs + RETENTION_MS
     await this.node.records.put(CAPTURE, key, value, expiresAtMs)
-    return documentOf({ key, value, expiresAtMs })
+    return toCaptureDocument({ key, value, expiresAtMs })
   }
 }
 
@@ -162,28 +163,32 @@ export const captures = defineFeature({
   build: (node) => new EndpointCaptures(node),
 })
 
-function documentOf({ key, value, expiresAtMs = 0 }: LiveRecord<Terms>): CaptureDocument {
+function toCaptureDocument({
+  key,
+  value,
+  expiresAtMs = 0,
+}: LiveRecord<CaptureRecord>): CaptureDocument {
   const { endpointId, tenantId } = splitRouteKey(asRouteKey(key))
   return {
     endpoint_id: endpointId,
     tenant_id: tenantId,
-    since: timeText(value.sinceMs),
-    until: timeText(value.untilMs),
+    since: formatTimestamp(value.sinceMs),
+    until: formatTimestamp(value.untilMs),
     running: Date.now() < value.untilMs,
-    kept_until: timeText(expiresAtMs),
+    kept_until: formatTimestamp(expiresAtMs),
   }
 }
 
 /** Maps each log ID to the sequence number of the last request that the client has. */
 type CaptureCursor = Readonly<Record<string, number>>
 
-function cursorOf(cursor: CaptureCursor): string {
+function encodeCursor(cursor: CaptureCursor): string {
   return Buffer.from(JSON.stringify(cursor)).toString('base64url')
 }
 
 /** Parses a cursor. An invalid cursor reads from the beginning. */
-function readCursor(text = ''): CaptureCursor {
-  const parsed = jsonOf(Buffer.from(text, 'base64url').toString())
+function parseCursor(text = ''): CaptureCursor {
+  const parsed = tryParseJson(Buffer.from(text, 'base64url').toString())
   const entries = Object.entries(parsed ?? {})
   return Object.fromEntries(entries.filter(([, number]) => Number.isSafeInteger(number)))
 }

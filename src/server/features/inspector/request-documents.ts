@@ -5,15 +5,15 @@ import type { Outcome } from '../../routing/client-exchange.ts'
 /** Formats requests for the admin API, without query strings or credentials. */
 export class RequestDocuments {
   private readonly nodeId: string
-  private readonly fields: FieldSelection
+  private readonly headerSelection: FieldSelection
 
   /** `shownHeaders` lists the names of the headers to include; `*` includes all. */
-  constructor(nodeId: string, shownFields: readonly string[]) {
+  constructor(nodeId: string, shownHeaders: readonly string[]) {
     this.nodeId = nodeId
-    this.fields = new FieldSelection({ allowList: shownFields, blockList: [] })
+    this.headerSelection = new FieldSelection({ allowList: shownHeaders, blockList: [] })
   }
 
-  of(outcome: Outcome, durationMs: number): RequestDocument {
+  build(outcome: Outcome, durationMs: number): RequestDocument {
     const { request } = outcome
     return {
       time: new Date().toISOString(),
@@ -35,8 +35,8 @@ export class RequestDocuments {
       reason: outcome.reason,
       request_id: request.requestId?.id,
       trace_id: outcome.traceId,
-      request_headers: this.fields.read(request.fields),
-      response_headers: this.fields.read(outcome.responseFields),
+      request_headers: this.headerSelection.read(request.headers),
+      response_headers: this.headerSelection.read(outcome.responseHeaders),
     }
   }
 }

@@ -1,42 +1,47 @@
 import { randomUUID } from 'node:crypto'
-import { shaped } from '../../../std/shape.ts'
+import { shapeValidator } from '../../../std/shape.ts'
 import type { EventStream } from '../../admin/api/event-stream.ts'
 import { defineCall, handler } from '../../rpc/call.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import {
   type RequestFilter,
   type RequestsDocument,
-  type RequestSource,
+  type RequestStreamer,
   REQUEST_OPERATIONS,
 } from './request-operations.ts'
 import { gather, reachableIds } from '../../rpc/gather.ts'
-import { SHOWN_PER_SECOND, RequestTap, type SeenRequests } from './request-tap.ts'
+import { SHOWN_PER_SECOND, RequestTap, type RequestBatch } from './request-tap.ts'
 
-const parseQuestion = shaped({ viewerId: 'text', filter: 'object' })
-const parseFilter = shaped({ endpoint: 'text?', tenant: 'text?', method: 'text?', status: 'text?' })
+const parseQuery = shapeValidator({ viewerId: 'text', filter: 'object' })
+const parseFilter = shapeValidator({
+  endpoint: 'text?',
+  tenant: 'text?',
+  method: 'text?',
+  status: 'text?',
+})
 
-const REQUESTS_CALL = defineCall<RequestQuestion, SeenRequests>({
+const REQUESTS_CALL = defineCall<RequestQuery, RequestBatch>({
   name: 'requests',
   parse: (body) => {
-    const question = parseQuestion(body)
-    return parseFilter(question?.filter) && question
+    const query = parseQuery(body)
+    return parseFilter(query?.filter) && query
   },
   // Requests are private, so untrusted peers that can reach the gossip port must not read them.
   needsSecret: true,
-  merge: joined,
+  merge: mergeBatches,
 })
 
 /** How often to poll the nodes for new requests. */
-const POLL_MS = 1_000
+const POLL_INTERVAL_MS = 1_000
 
 /** The RPC payload: who is watching, and their filter. */
-interface RequestQuestion {
+interface RequestQuery {
   readonly viewerId: string
   readonly filter: RequestFilter
 }
 
 /** Streams the completed requests of all nodes by polling each node for new ones. */
-class RequestFeed implements RequestSource {
+class RequestFeed implements RequestStreamer {
   readonly handlers = [
     handler(REQUESTS_CALL, ({ viewerId, filter }) =>
       this.watcher.take(viewerId, filter, performance.now()),
@@ -52,26 +57,26 @@ class RequestFeed implements RequestSource {
   }
 
   watch(filter: RequestFilter, events: EventStream<RequestsDocument>): void {
-    const question = { viewerId: randomUUID(), filter }
-    let isAsking = false
+    const query = { viewerId: randomUUID(), filter }
+    let isPolling = false
     const poll = async (): Promise<void> => {
-      if (isAsking) return
-      isAsking = true
-      const news = await this.ask(question)
-      isAsking = false
-      const { requests, skipped, missing_nodes: missing } = news
-      if (requests.length + skipped + missing.length > 0) events.send({ data: news })
+      if (isPolling) return
+      isPolling = true
+      const batch = await this.fetchBatch(query)
+      isPolling = false
+      const { requests, skipped, missing_nodes: missing } = batch
+      if (requests.length + skipped + missing.length > 0) events.send({ data: batch })
     }
     void poll()
-    const timer = setInterval(() => void poll(), POLL_MS)
+    const timer = setInterval(() => void poll(), POLL_INTERVAL_MS)
     events.onClose(() => clearInterval(timer))
   }
 
-  private async ask(question: RequestQuestion): Promise<RequestsDocument> {
+  private async fetchBatch(query: RequestQuery): Promise<RequestsDocument> {
     const { table, calls } = this.node
-    const { results, missing } = await gather(calls, reachableIds(table), REQUESTS_CALL, question)
-    const { requests: seen, skipped } = joined(results)
-    const requests = seen.toSorted((a, b) => (a.time < b.time ? -1 : 1))
+    const { results, missing } = await gather(calls, reachableIds(table), REQUESTS_CALL, query)
+    const { requests: merged, skipped } = mergeBatches(results)
+    const requests = merged.toSorted((a, b) => (a.time < b.time ? -1 : 1))
     return {
       requests: requests.slice(0, SHOWN_PER_SECOND),
       skipped: skipped + Math.max(0, requests.length - SHOWN_PER_SECOND),
@@ -85,7 +90,7 @@ export const requestFeed = defineFeature({
   build: (node) => new RequestFeed(node),
 })
 
-function joined(parts: readonly SeenRequests[]): SeenRequests {
+function mergeBatches(parts: readonly RequestBatch[]): RequestBatch {
   return {
     requests: parts.flatMap(({ requests }) => requests),
     skipped: parts.reduce((sum, { skipped }) => sum + skipped, 0),

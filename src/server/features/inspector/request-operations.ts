@@ -1,5 +1,5 @@
 import type { EventStream } from '../../admin/api/event-stream.ts'
-import { missingNode } from '../../admin/api/members.ts'
+import { missingNode } from '../../admin/api/property-schemas.ts'
 import { eventOperation } from '../../admin/api/operation.ts'
 import {
   integer,
@@ -8,19 +8,19 @@ import {
   number,
   object,
   optional,
-  table,
+  dictionary,
   text,
   time,
-  type ValueOf,
+  type InferValue,
 } from '../../admin/api/schema.ts'
 
-const headers = table(
+const headers = dictionary(
   'Selected headers. Values that contain credentials are never shown.',
   list('', text('')),
 )
 
 /** The properties shared by all request schemas. */
-export const requestMembers = {
+export const requestProperties = {
   time: time('When the request completed.'),
   node_id: text('The node that the client was connected to.'),
   endpoint_id: optional(text('The requested endpoint.')),
@@ -44,16 +44,22 @@ export const requestMembers = {
   response_headers: headers,
 }
 
-const request = object('Request', 'A completed request.', requestMembers)
+const request = object('Request', 'A completed request.', requestProperties)
 
-const requests = object('Requests', 'The requests completed since the previous event, oldest first.', {
-  requests: list('The requests.', request),
-  skipped: integer('The number of matching requests omitted because of the limit of 50 per second.'),
-  missing_nodes: list('Nodes that did not respond. Their requests are missing.', missingNode),
-})
+const requests = object(
+  'Requests',
+  'The requests completed since the previous event, oldest first.',
+  {
+    requests: list('The requests.', request),
+    skipped: integer(
+      'The number of matching requests omitted because of the limit of 50 per second.',
+    ),
+    missing_nodes: list('Nodes that did not respond. Their requests are missing.', missingNode),
+  },
+)
 
-export type RequestDocument = ValueOf<typeof request>
-export type RequestsDocument = ValueOf<typeof requests>
+export type RequestDocument = InferValue<typeof request>
+export type RequestsDocument = InferValue<typeof requests>
 
 /** Selects the requests to show. */
 export interface RequestFilter {
@@ -63,7 +69,7 @@ export interface RequestFilter {
   readonly status?: string | undefined
 }
 
-export interface RequestSource {
+export interface RequestStreamer {
   /** Sends requests as they complete, until the stream closes. */
   watch(filter: RequestFilter, events: EventStream<RequestsDocument>): void
 }
@@ -76,7 +82,7 @@ const watchRequests = eventOperation({
   summary: 'Streams the requests of all nodes as they complete.',
   description:
     'Sends up to 50 requests per second, without bodies. Nodes collect requests only while a ' +
-      'client is watching.',
+    'client is watching.',
   query: {
     endpoint: optional(mayBeEmpty(text('Only requests for this endpoint.'))),
     tenant: optional(mayBeEmpty(text('Only requests for endpoints of this tenant.'))),
@@ -90,8 +96,8 @@ const watchRequests = eventOperation({
     ),
   },
   event: requests,
-  stream: (source: RequestSource, { query }, events) => {
-    source.watch(query, events)
+  stream: (feed: RequestStreamer, { query }, events) => {
+    feed.watch(query, events)
     return undefined
   },
 })

@@ -16,7 +16,7 @@ function outcome(status = 200, endpointId = 'shop'): Outcome {
   return {
     request,
     status,
-    responseFields: ['Set-Cookie', 's3cret', 'ETag', '"1"'],
+    responseHeaders: ['Set-Cookie', 's3cret', 'ETag', '"1"'],
     requestBytes: 0,
     responseBytes: 3,
     attempts: 1,

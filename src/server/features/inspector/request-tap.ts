@@ -1,6 +1,6 @@
 import { BoundedMap } from '../../../std/bounded-map.ts'
 import type { RequestDocument, RequestFilter } from './request-operations.ts'
-import type { RequestUse, RequestWatcher } from '../../proxy/request-telemetry.ts'
+import type { RequestUsage, RequestWatcher } from '../../proxy/request-telemetry.ts'
 import type { Outcome } from '../../routing/client-exchange.ts'
 import { WindowCounter } from '../../../std/window-counter.ts'
 import { RequestDocuments } from './request-documents.ts'
@@ -9,13 +9,13 @@ import { RequestDocuments } from './request-documents.ts'
 export const SHOWN_PER_SECOND = 50
 
 /** A viewer that has not polled for this long is considered gone. */
-const VIEWER_GONE_MS = 5_000
+const VIEWER_TIMEOUT_MS = 5_000
 
 /** The maximum number of concurrent viewers. A new viewer evicts the oldest. */
 const VIEWERS_MAX = 32
 
 /** The headers included in the output. */
-const SHOWN_FIELDS = [
+const SHOWN_HEADERS = [
   'accept',
   'cache-control',
   'content-encoding',
@@ -31,7 +31,7 @@ const SHOWN_FIELDS = [
 ]
 
 /** The requests collected for a viewer since its last poll. */
-export interface SeenRequests {
+export interface RequestBatch {
   readonly requests: readonly RequestDocument[]
   readonly skipped: number
 }
@@ -54,39 +54,44 @@ export class RequestTap implements RequestWatcher {
   isActive = false
 
   constructor(nodeId: string) {
-    this.documents = new RequestDocuments(nodeId, SHOWN_FIELDS)
+    this.documents = new RequestDocuments(nodeId, SHOWN_HEADERS)
   }
 
   /** Returns the requests since the viewer's last poll. The first call starts collecting. */
-  take(viewerId: string, filter: RequestFilter, nowMs: number): SeenRequests {
-    this.dropOld(nowMs)
+  take(viewerId: string, filter: RequestFilter, nowMs: number): RequestBatch {
+    this.evictIdleViewers(nowMs)
     const viewer = this.viewers.get(viewerId)
     if (viewer === undefined) {
-      const none = { requests: [], skipped: 0 }
-      this.viewers.set(viewerId, { filter, askedMs: nowMs, matched: new WindowCounter(), ...none })
+      const emptyBatch = { requests: [], skipped: 0 }
+      this.viewers.set(viewerId, {
+        filter,
+        askedMs: nowMs,
+        matched: new WindowCounter(),
+        ...emptyBatch,
+      })
       this.isActive = true
-      return none
+      return emptyBatch
     }
     const { requests, skipped } = viewer
     Object.assign(viewer, { askedMs: nowMs, requests: [], skipped: 0 })
     return { requests, skipped }
   }
 
-  finished(outcome: Outcome, { durationMs }: RequestUse, nowMs: number): void {
-    this.dropOld(nowMs)
+  finished(outcome: Outcome, { durationMs }: RequestUsage, nowMs: number): void {
+    this.evictIdleViewers(nowMs)
     // Round down to whole seconds, so that the rate limit windows of all viewers are aligned.
     const secondMs = Math.floor(nowMs / 1_000) * 1_000
     let document: RequestDocument | undefined
     for (const viewer of this.viewers.values()) {
       if (!matches(viewer.filter, outcome)) continue
       if (viewer.matched.add(secondMs) > SHOWN_PER_SECOND) viewer.skipped += 1
-      else viewer.requests.push((document ??= this.documents.of(outcome, durationMs)))
+      else viewer.requests.push((document ??= this.documents.build(outcome, durationMs)))
     }
   }
 
-  private dropOld(nowMs: number): void {
+  private evictIdleViewers(nowMs: number): void {
     for (const [id, { askedMs }] of this.viewers) {
-      if (nowMs - askedMs > VIEWER_GONE_MS) this.viewers.delete(id)
+      if (nowMs - askedMs > VIEWER_TIMEOUT_MS) this.viewers.delete(id)
     }
     this.isActive = this.viewers.size > 0
   }
@@ -97,11 +102,13 @@ function matches(filter: RequestFilter, { request, status }: Outcome): boolean {
     (filter.endpoint === undefined || request.endpointId === filter.endpoint) &&
     (filter.tenant === undefined || (request.tenantId ?? '') === filter.tenant) &&
     (filter.method === undefined || request.method === filter.method) &&
-    (filter.status === undefined || isOfClass(status, filter.status))
+    (filter.status === undefined || matchesStatus(status, filter.status))
   )
 }
 
 /** Matches a status against an exact code (`404`) or a class (`5xx`). */
-function isOfClass(status: number, text: string): boolean {
-  return text.endsWith('xx') ? text.startsWith(String(status).charAt(0)) : String(status) === text
+function matchesStatus(status: number, pattern: string): boolean {
+  return pattern.endsWith('xx')
+    ? pattern.startsWith(String(status).charAt(0))
+    : String(status) === pattern
 }

@@ -1,4 +1,4 @@
-import { missingNode } from '../../admin/api/members.ts'
+import { missingNode } from '../../admin/api/property-schemas.ts'
 import {
   flag,
   integer,
@@ -7,85 +7,108 @@ import {
   optional,
   text,
   time,
-  word,
-  type ValueOf,
+  stringEnum,
+  type InferValue,
 } from '../../admin/api/schema.ts'
 
-const port = word('The port.', ['proxy', 'upstream', 'admin'])
+const port = stringEnum('The port.', ['proxy', 'upstream', 'admin'])
 
-const quota = (what: string) =>
-  object('', what, {
+const quota = (description: string) =>
+  object('', description, {
     used: integer('The current usage.'),
     limit: optional(integer('The limit. Omitted if unlimited.')),
   })
 
-const nodeLimits = object('NodeLimits', 'What a node has rejected, and how much of its quotas is in use.', {
-  node_id: text('The node ID.'),
-  ports: optional(
-    list(
-      'Who can access each port. Omitted by 0.2.0 nodes.',
+const nodeLimits = object(
+  'NodeLimits',
+  'What a node has rejected, and how much of its quotas is in use.',
+  {
+    node_id: text('The node ID.'),
+    ports: optional(
+      list(
+        'Who can access each port. Omitted by 0.2.0 nodes.',
+        object('', '', {
+          port: stringEnum('The port.', ['proxy', 'upstream', 'admin', 'gossip']),
+          access: text('A human-readable description, such as `every host with a token`.'),
+          open: flag('Whether the port accepts anyone who can reach the machine.'),
+        }),
+      ),
+    ),
+    exceeded: list(
+      'Limits that were exceeded since the node started.',
       object('', '', {
-        port: word('The port.', ['proxy', 'upstream', 'admin', 'gossip']),
-        access: text('A human-readable description, such as `every host with a token`.'),
-        open: flag('Whether the port accepts anyone who can reach the machine.'),
+        limit: text("The name of the limit's setting, or its short name."),
+        total: integer('How many times the limit caused something to be rejected or closed.'),
       }),
     ),
-  ),
-  exceeded: list(
-    'Limits that were exceeded since the node started.',
-    object('', '', {
-      limit: text("The name of the limit's setting, or its short name."),
-      total: integer('How many times the limit caused something to be rejected or closed.'),
-    }),
-  ),
-  refusals: list(
-    'Requests and listeners that were rejected as unauthorized.',
-    object('', '', { port, reason: text('The reason for the rejection.'), total: integer('The number of rejections.') }),
-  ),
-  bans: list(
-    'Addresses that are temporarily banned for flooding a port. Their connections get no ' +
-      'response.',
-    object('', '', { port, address: text('The banned address.'), until: time('When the ban expires.') }),
-  ),
-  tenants: list(
-    "Each tenant's quota usage on this node.",
-    object('', '', {
-      id: text('The tenant ID.'),
-      endpoints: quota('Endpoints.'),
-      connections: quota('Tunnels.'),
-      requests: quota('Requests in flight.'),
-    }),
-  ),
-  certificates: list(
-    'The certificate files of the ports.',
-    object('', '', {
-      port,
-      expires_at: time('When the certificate expires.'),
-      renew_by: optional(time('When the approaching expiry starts to be reported as a problem. Omitted by nodes ' +
-        'older than 0.4.0.')),
-    }),
-  ),
-  key_sets: list(
-    'The key sets (JWKS) used to verify tokens.',
-    object('', '', {
-      url: text('The URL of the key set.'),
-      keys: integer('The number of keys in use.'),
-      loaded: flag('Whether the last attempt to load the key set succeeded.'),
-    }),
-  ),
-})
+    refusals: list(
+      'Requests and listeners that were rejected as unauthorized.',
+      object('', '', {
+        port,
+        reason: text('The reason for the rejection.'),
+        total: integer('The number of rejections.'),
+      }),
+    ),
+    bans: list(
+      'Addresses that are temporarily banned for flooding a port. Their connections get no ' +
+        'response.',
+      object('', '', {
+        port,
+        address: text('The banned address.'),
+        until: time('When the ban expires.'),
+      }),
+    ),
+    tenants: list(
+      "Each tenant's quota usage on this node.",
+      object('', '', {
+        id: text('The tenant ID.'),
+        endpoints: quota('Endpoints.'),
+        connections: quota('Tunnels.'),
+        requests: quota('Requests in flight.'),
+      }),
+    ),
+    certificates: list(
+      'The certificate files of the ports.',
+      object('', '', {
+        port,
+        expires_at: time('When the certificate expires.'),
+        renew_by: optional(
+          time(
+            'When the approaching expiry starts to be reported as a problem. Omitted by nodes ' +
+              'older than 0.4.0.',
+          ),
+        ),
+      }),
+    ),
+    key_sets: list(
+      'The key sets (JWKS) used to verify tokens.',
+      object('', '', {
+        url: text('The URL of the key set.'),
+        keys: integer('The number of keys in use.'),
+        loaded: flag('Whether the last attempt to load the key set succeeded.'),
+      }),
+    ),
+  },
+)
 
-export const limitList = object('Limits', 'The rejections, bans, quotas and certificates of all nodes.', {
-  nodes: list('The nodes.', nodeLimits),
-  missing_nodes: list('Nodes that did not respond.', missingNode),
-})
+export const limitList = object(
+  'Limits',
+  'The rejections, bans, quotas and certificates of all nodes.',
+  {
+    nodes: list('The nodes.', nodeLimits),
+    missing_nodes: list('Nodes that did not respond.', missingNode),
+  },
+)
 
 export const unbanned = object('Unbanned', 'The result of lifting a ban.', {
   address: text('The unbanned address.'),
   nodes: list('The nodes that had banned the address.', text('')),
-  missing_nodes: list('Nodes that did not respond. Any ban on those nodes stays in effect.', missingNode),
+  missing_nodes: list(
+    'Nodes that did not respond. Any ban on those nodes stays in effect.',
+    missingNode,
+  ),
 })
 
-export type NodeLimitsDocument = ValueOf<typeof nodeLimits>
-export type LimitsDocument = ValueOf<typeof limitList>
-export type UnbannedDocument = ValueOf<typeof unbanned>
+export type NodeLimitsDocument = InferValue<typeof nodeLimits>
+export type LimitsDocument = InferValue<typeof limitList>
+export type UnbannedDocument = InferValue<typeof unbanned>

@@ -1,15 +1,15 @@
 import { operation } from '../../admin/api/operation.ts'
-import { text, timeText } from '../../admin/api/schema.ts'
+import { text, formatTimestamp } from '../../admin/api/schema.ts'
 import { defineCall, noBody, textBody, handler } from '../../rpc/call.ts'
 import { gather, reachableIds } from '../../rpc/gather.ts'
-import { warnedFromMs } from '../../certificates/certificate-list.ts'
+import { getFirstWarningMs } from '../../certificates/certificate-list.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import { limitList, unbanned, type NodeLimitsDocument } from './limit-documents.ts'
 
 type Port = NodeLimitsDocument['bans'][number]['port']
 
 /** Builds this process's report of rejections, bans and quota usage. */
-function limitReport({
+function buildLimitReport({
   nodeId,
   limits,
   quotas,
@@ -27,38 +27,38 @@ function limitReport({
     bans: limits.bans().map(({ port, address, leftMs }) => ({
       port,
       address,
-      until: timeText(Date.now() + leftMs),
+      until: formatTimestamp(Date.now() + leftMs),
     })),
     tenants: quotas.usage().map(({ tenantId, endpoints, connections, requests }) => ({
       id: tenantId,
-      endpoints: quotaOf(endpoints),
-      connections: quotaOf(connections),
-      requests: quotaOf(requests),
+      endpoints: toQuotaDocument(endpoints),
+      connections: toQuotaDocument(connections),
+      requests: toQuotaDocument(requests),
     })),
     certificates: tls.files().map(({ port, validity }) => ({
       port,
-      expires_at: timeText(validity.expiresMs),
-      renew_by: timeText(warnedFromMs(validity)),
+      expires_at: formatTimestamp(validity.expiresMs),
+      renew_by: formatTimestamp(getFirstWarningMs(validity)),
     })),
     key_sets: authentication.keySets(),
   }
 }
 
 /** A limit of zero means unlimited, and is omitted. */
-function quotaOf({ used, limit }: { readonly used: number; readonly limit: number }) {
+function toQuotaDocument({ used, limit }: { readonly used: number; readonly limit: number }) {
   return limit === 0 ? { used } : { used, limit }
 }
 
 /** Merges the reports of a node's processes into one. */
 function mergeLimits(documents: readonly NodeLimitsDocument[]): NodeLimitsDocument {
-  const [own, ...others] = documents as readonly [NodeLimitsDocument, ...NodeLimitsDocument[]]
+  const [first, ...others] = documents as readonly [NodeLimitsDocument, ...NodeLimitsDocument[]]
   return {
-    ...own,
-    exceeded: summed(
+    ...first,
+    exceeded: sumByKey(
       documents.flatMap(({ exceeded }) => exceeded),
       ({ limit }) => limit,
     ),
-    refusals: summed(
+    refusals: sumByKey(
       documents.flatMap(({ refusals }) => refusals),
       ({ port, reason }) => `${port} ${reason}`,
     ),
@@ -67,7 +67,7 @@ function mergeLimits(documents: readonly NodeLimitsDocument[]): NodeLimitsDocume
         documents.flatMap(({ bans }) => bans).map((ban) => [`${ban.port} ${ban.address}`, ban]),
       ).values(),
     ],
-    tenants: own.tenants.map((tenant) => {
+    tenants: first.tenants.map((tenant) => {
       const parts = others.flatMap(({ tenants }) => tenants.filter(({ id }) => id === tenant.id))
       const used = (quota: 'endpoints' | 'connections' | 'requests') => ({
         ...tenant[quota],
@@ -84,7 +84,7 @@ function mergeLimits(documents: readonly NodeLimitsDocument[]): NodeLimitsDocume
 }
 
 /** Merges items with the same key by summing their totals. */
-function summed<Item extends { readonly total: number }>(
+function sumByKey<Item extends { readonly total: number }>(
   items: readonly Item[],
   keyOf: (item: Item) => string,
 ): Item[] {
@@ -109,17 +109,18 @@ const UNBAN_CALL = defineCall<string, readonly string[]>({
   merge: (results) => results.flat().slice(0, 1),
 })
 
-type Source = Pick<NodeServices, 'table' | 'calls'>
+type LimitServices = Pick<NodeServices, 'table' | 'calls'>
 
 const getLimits = operation({
   id: 'getLimits',
   method: 'GET',
   path: '/limits',
   scope: 'read',
-  summary: "Returns each node's exceeded limits, auth rejections, bans, tenant quotas, certificates " +
+  summary:
+    "Returns each node's exceeded limits, auth rejections, bans, tenant quotas, certificates " +
     'and key sets.',
   response: limitList,
-  respond: async ({ table, calls }: Source) => {
+  respond: async ({ table, calls }: LimitServices) => {
     const { results, missing } = await gather(calls, reachableIds(table), LIMITS_CALL, null)
     return { nodes: results, missing_nodes: missing }
   },
@@ -133,7 +134,7 @@ const liftBan = operation({
   summary: 'Lifts all bans on an address, on every node and port.',
   params: { address: text('The address that was banned.') },
   response: unbanned,
-  respond: async ({ table, calls }: Source, { params: { address } }) => {
+  respond: async ({ table, calls }: LimitServices, { params: { address } }) => {
     const { results, missing } = await gather(calls, reachableIds(table), UNBAN_CALL, address)
     return { address, nodes: results.flat(), missing_nodes: missing }
   },
@@ -146,7 +147,7 @@ export const limits = defineFeature({
     table: node.table,
     calls: node.calls,
     handlers: [
-      handler(LIMITS_CALL, () => ({ ...limitReport(node), ports: primary?.portAccess() })),
+      handler(LIMITS_CALL, () => ({ ...buildLimitReport(node), ports: primary?.portAccess() })),
       handler(UNBAN_CALL, (address) => (node.limits.unban(address) ? [node.nodeId] : [])),
     ],
   }),

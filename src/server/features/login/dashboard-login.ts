@@ -3,8 +3,8 @@ import type { LocalRequest } from '../../../net/edge/local-request.ts'
 import { requestError, type LocalReply } from '../../../net/http/local-reply.ts'
 import { PAGES_PATH } from '../../../net/http/static-pages.ts'
 import { peerAddress } from '../../../net/socket/peer-address.ts'
-import type { AdminLogin, LoggedIn, LoginDocument } from '../../admin/admin-login.ts'
-import { unmetCondition } from '../../access/rules/claim-conditions.ts'
+import type { AdminLogin, AdminSession, LoginDocument } from '../../admin/admin-login.ts'
+import { findUnmetCondition } from '../../access/rules/claim-conditions.ts'
 import type { AdminLoginConfig } from '../../access/login-settings.ts'
 import {
   CALLBACK_PATH,
@@ -12,14 +12,14 @@ import {
   LOGIN_PATH,
   LOGOUT_PATH,
   LoginFlow,
-  placeOf,
+  getSiteId,
 } from './login-flow.ts'
 import type { SharedOptions, Site } from './login-flow.ts'
-import { canAct, isOfOtherOrigin, OTHER_ORIGIN } from '../../access/other-origins.ts'
+import { canChangeState, isCrossOrigin, CROSS_ORIGIN_DENIED } from '../../access/cross-origin.ts'
 import type { Session } from './sessions.ts'
-import { Demands } from './user.ts'
+import { ClaimRequirements } from './user.ts'
 
-const LACKS_CLAIMS = {
+const MISSING_CLAIMS = {
   read: requestError(403, 'you lack the claims of admin.login.read'),
   write: requestError(403, 'you lack the claims of admin.login.write'),
 } as const
@@ -32,7 +32,7 @@ export class DashboardLogin implements AdminLogin {
   private readonly config: AdminLoginConfig
   private readonly shared: SharedOptions
   private readonly site: Site
-  private readonly demands: Demands
+  private readonly requirements: ClaimRequirements
   private readonly flow: LoginFlow
 
   constructor(config: AdminLoginConfig, leewayMs: number, shared: SharedOptions) {
@@ -40,19 +40,22 @@ export class DashboardLogin implements AdminLogin {
     this.config = config
     this.shared = shared
     this.site = { url, key: '' }
-    this.demands = new Demands([{ claims: config.read }, { claims: config.write }], config)
-    const demandsOf = (): Demands => this.demands
+    this.requirements = new ClaimRequirements(
+      [{ claims: config.read }, { claims: config.write }],
+      config,
+    )
+    const getRequirements = (): ClaimRequirements => this.requirements
     this.flow = new LoginFlow({
       ...shared,
       port: 'admin',
       config,
       callbackUrl: url,
       leewayMs,
-      demandsOf,
+      getRequirements,
     })
   }
 
-  ownPath(
+  serveLoginPath(
     { rawHeaders, socket }: LocalRequest,
     { pathname, searchParams }: URL,
   ): LocalReply | Promise<LocalReply> | undefined {
@@ -71,52 +74,54 @@ export class DashboardLogin implements AdminLogin {
     }
   }
 
-  admit(request: LocalRequest, scope: AdminScope): LoggedIn | LocalReply | undefined {
+  admit(request: LocalRequest, scope: AdminScope): AdminSession | LocalReply | undefined {
     const { method, rawHeaders } = request
-    const session = this.sessionOf(request)
+    const session = this.findSession(request)
     if (session === undefined) return undefined
     const { origin } = new URL(this.site.url)
-    if (canAct(method, rawHeaders) && isOfOtherOrigin(rawHeaders, origin)) return OTHER_ORIGIN
-    const admin = this.scopeOf(session)
-    if (admin !== 'write' && admin !== scope) return LACKS_CLAIMS[scope]
+    if (canChangeState(method, rawHeaders) && isCrossOrigin(rawHeaders, origin))
+      return CROSS_ORIGIN_DENIED
+    const admin = this.getAdminScope(session)
+    if (admin !== 'write' && admin !== scope) return MISSING_CLAIMS[scope]
     const { sessions } = this.flow
-    const cookie = sessions.renewal(session, placeOf(this.site), Date.now())
+    const cookie = sessions.renewIfDue(session, getSiteId(this.site), Date.now())
     return {
       hasEnded: () =>
-        Date.now() >= sessions.endOfUse(session, Date.now()) ||
+        Date.now() >= sessions.getConnectionExpiryMs(session, Date.now()) ||
         this.shared.isRevoked(session, this.site),
-      identity: { grant: grantOf(session, admin), tenantId: '', field: undefined },
-      responseFields: { 'cache-control': 'no-store', ...(cookie && { 'set-cookie': cookie }) },
+      identity: { grant: toGrant(session, admin), tenantId: '', field: undefined },
+      responseHeaders: { 'cache-control': 'no-store', ...(cookie && { 'set-cookie': cookie }) },
     }
   }
 
   describe(request: LocalRequest): LoginDocument {
     const { url } = this.site
-    const session = this.sessionOf(request)
+    const session = this.findSession(request)
     const user = session?.email ?? session?.name ?? session?.subject
     return { login_url: url + LOGIN_PATH, logout_url: url + LOGOUT_PATH, user }
   }
 
-  private sessionOf({ rawHeaders }: LocalRequest): Session | undefined {
-    const { site, flow, shared, demands } = this
-    const session = flow.sessions.find(rawHeaders, placeOf(site), Date.now())
+  private findSession({ rawHeaders }: LocalRequest): Session | undefined {
+    const { site, flow, shared, requirements } = this
+    const session = flow.sessions.find(rawHeaders, getSiteId(site), Date.now())
     if (session === undefined || shared.isRevoked(session, site)) return undefined
     // The claim requirements have changed since login, so the user may have claims that the session
     // did not store.
-    const isOutdated = session.chosenFor !== demands.digest && this.scopeOf(session) !== 'write'
+    const isOutdated =
+      session.chosenFor !== requirements.digest && this.getAdminScope(session) !== 'write'
     return isOutdated ? undefined : session
   }
 
-  private scopeOf(session: Session): AdminScope | undefined {
+  private getAdminScope(session: Session): AdminScope | undefined {
     return (['write', 'read'] as const).find((scope) => {
       const claims = this.config[scope]
-      return claims.length > 0 && unmetCondition(claims, session) === undefined
+      return claims.length > 0 && findUnmetCondition(claims, session) === undefined
     })
   }
 }
 
 /** Converts a session to a grant, so that it can stand in for a token in the audit log. */
-function grantOf({ subject }: Session, admin: AdminScope): Grant {
-  const nothing = { listen: [], connect: [], hosts: [], tenantId: undefined }
-  return { ...nothing, admin, subject, expiresAtMs: 0, keyFingerprint: '' }
+function toGrant({ subject }: Session, admin: AdminScope): Grant {
+  const noPermissions = { listen: [], connect: [], hosts: [], tenantId: undefined }
+  return { ...noPermissions, admin, subject, expiresAtMs: 0, keyFingerprint: '' }
 }

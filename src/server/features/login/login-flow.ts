@@ -1,5 +1,5 @@
 import { hash, randomBytes } from 'node:crypto'
-import { type Fields, fieldValue } from '../../../http/fields.ts'
+import { type RawHeaders, headerValue } from '../../../http/headers.ts'
 import type { Logger } from '../../../log/logger.ts'
 import type { Counter } from '../../../metrics/counter.ts'
 import type { Family } from '../../../metrics/family.ts'
@@ -13,13 +13,13 @@ import { localReply, type LocalReply, requestError } from '../../../net/http/loc
 import type { LoginConfig } from '../../access/login-settings.ts'
 import { Cookie } from '../../access/cookies.ts'
 import type { Logouts } from './logouts.ts'
-import { isOfOtherOrigin } from '../../access/other-origins.ts'
-import { type ProviderFailure, shown } from './provider-failure.ts'
-import { type Callback, type Challenge, Provider } from './provider.ts'
+import { isCrossOrigin } from '../../access/cross-origin.ts'
+import { type ProviderFailure, publicFailure } from './provider-failure.ts'
+import { type Callback, type LoginChallenge, OidcProvider } from './provider.ts'
 import { Seal } from './seal.ts'
-import { asksForWorker, standInWorker } from '../../access/service-workers.ts'
+import { isWorkerScriptRequest, placeholderWorkerReply } from '../../access/service-workers.ts'
 import { Sessions, type Session } from './sessions.ts'
-import type { Demands } from './user.ts'
+import type { ClaimRequirements } from './user.ts'
 
 export const LOGIN_PATH = '/_piko/login'
 export const CALLBACK_PATH = '/_piko/callback'
@@ -60,22 +60,22 @@ export interface LoginFlowOptions extends SharedOptions {
   readonly callbackUrl: string
   /** The port's `auth.leeway`. */
   readonly leewayMs: number
-  readonly demandsOf: (site: Site) => Demands
+  readonly getRequirements: (site: Site) => ClaimRequirements
 }
 
 /** Where to send a browser after login, and which browser that must be. */
-interface Return {
+interface ReturnState {
   readonly path: string
   /** The hash of the browser's nonce cookie. */
   readonly browser: string
   readonly untilMs: number
 }
 
-type Attempt = Return & Challenge & { readonly site: Site }
-type HandOff = Return & { readonly session: Omit<Session, 'renewedAtMs'> }
+type LoginAttempt = ReturnState & LoginChallenge & { readonly site: Site }
+type HandOff = ReturnState & { readonly session: Omit<Session, 'renewedAtMs'> }
 
-const ATTEMPT_MS = 15 * 60_000
-const HAND_OFF_MS = 60_000
+const ATTEMPT_TTL_MS = 15 * 60_000
+const HAND_OFF_TTL_MS = 60_000
 
 /** The return path is carried in the OAuth `state` parameter, whose length providers limit. */
 const PATH_MAX = 1_200
@@ -97,8 +97,8 @@ const COOKIE_BYTES_MAX = 4_096
 export class LoginFlow {
   readonly sessions: Sessions
   private readonly options: LoginFlowOptions
-  private readonly provider: Provider
-  private readonly attempts: Seal<Attempt>
+  private readonly provider: OidcProvider
+  private readonly attempts: Seal<LoginAttempt>
   private readonly handOffs: Seal<HandOff>
   /** The nonce cookie, shared by all login attempts and tabs of a browser. */
   private readonly nonce: Cookie
@@ -108,7 +108,13 @@ export class LoginFlow {
     this.options = options
     this.sessions = new Sessions(port, config, secrets, options.logouts)
     const redirectUri = callbackUrl + CALLBACK_PATH
-    this.provider = new Provider({ config, redirectUri, place: `${port}: login`, leewayMs, logger })
+    this.provider = new OidcProvider({
+      config,
+      redirectUri,
+      settingsPath: `${port}: login`,
+      leewayMs,
+      logger,
+    })
     this.attempts = new Seal(secrets, ['state', port, config.issuer, config.clientId])
     this.handOffs = new Seal(secrets, ['hand-off', port, config.issuer, config.clientId])
     this.nonce = new Cookie(`${port}-nonce`)
@@ -120,43 +126,45 @@ export class LoginFlow {
    */
   challenge(
     site: Site,
-    { method, target, fields }: { method: string; target: string; fields: Readonly<Fields> },
+    { method, target, headers }: { method: string; target: string; headers: Readonly<RawHeaders> },
   ): LocalReply | Promise<LocalReply> {
-    if (isPageNavigation(method, fields)) return this.begin(site, target, fields)
-    if (asksForWorker(method, fields)) return standInWorker(site.prefix ?? '')
+    if (isPageNavigation(method, headers)) return this.begin(site, target, headers)
+    if (isWorkerScriptRequest(method, headers)) return placeholderWorkerReply(site.prefix ?? '')
     const loginUrl = site.url + LOGIN_PATH
-    const referrer = fieldValue(fields, 'referer') ?? ''
+    const referrer = headerValue(headers, 'referer') ?? ''
     const formPath = referrer.startsWith(`${site.url}/`) ? referrer.slice(site.url.length) : '/'
-    const back = returnPath(method === 'GET' ? target : formPath)
-    const href = `${loginUrl}?return=${encodeURIComponent(back)}`
-    if (isNavigation(fields)) {
+    const returnTo = sanitizeReturnPath(method === 'GET' ? target : formPath)
+    const href = `${loginUrl}?return=${encodeURIComponent(returnTo)}`
+    if (isNavigation(headers)) {
       const page = browserPage({ ...FORM_NOT_SENT, link: { href, text: 'Sign in' } })
       return {
         ...page,
         error: LOGIN_REQUIRED.error,
-        fields: { ...page.fields, 'WWW-Authenticate': 'Bearer' },
+        headers: { ...page.headers, 'WWW-Authenticate': 'Bearer' },
       }
     }
     // A service worker may display this response as a page. Browsers follow Refresh only in that
     // case.
     const refresh = method === 'GET' && { Refresh: `0; url=${href}` }
     const json = { error: LOGIN_REQUIRED.error, login_url: loginUrl }
-    return { ...LOGIN_REQUIRED, json, fields: { 'Cache-Control': 'no-store', ...refresh } }
+    return { ...LOGIN_REQUIRED, json, headers: { 'Cache-Control': 'no-store', ...refresh } }
   }
 
   /** Starts a login: redirects the browser to the provider, to return to `target` afterwards. */
-  async begin(site: Site, target: string, fields: Readonly<Fields>): Promise<LocalReply> {
-    const sent = this.nonce.read(fields) ?? ''
-    const nonce = /^[\w-]{43}$/.test(sent) ? sent : randomText()
+  async begin(site: Site, target: string, fields: Readonly<RawHeaders>): Promise<LocalReply> {
+    const existingNonce = this.nonce.read(fields) ?? ''
+    const nonce = /^[\w-]{43}$/.test(existingNonce) ? existingNonce : randomToken()
     // After a logout or a revocation, force reauthentication so that the provider does not silently
     // sign the same user in again.
-    const last = this.sessions.find(fields, placeOf(site), Date.now(), site.prefix)
-    const isFresh =
-      last === undefined
-        ? this.sessions.signedOut.below(site.prefix).read(fields) !== undefined
-        : this.options.isRevoked(last, site)
-    const way = { site, path: returnPath(target), browser: hashed(nonce) }
-    return this.toProvider(way, isFresh, [this.nonce.set(nonce, ATTEMPT_MS + HAND_OFF_MS)])
+    const previousSession = this.sessions.find(fields, getSiteId(site), Date.now(), site.prefix)
+    const forceLogin =
+      previousSession === undefined
+        ? this.sessions.signedOut.forPathPrefix(site.prefix).read(fields) !== undefined
+        : this.options.isRevoked(previousSession, site)
+    const returnState = { site, path: sanitizeReturnPath(target), browser: hashNonce(nonce) }
+    return this.redirectToProvider(returnState, forceLogin, [
+      this.nonce.set(nonce, ATTEMPT_TTL_MS + HAND_OFF_TTL_MS),
+    ])
   }
 
   async callback(callback: Callback): Promise<LocalReply> {
@@ -164,92 +172,95 @@ export class LoginFlow {
     if (attempt === undefined) return browserPage(NO_ATTEMPT)
     const { site, path, browser, freshSinceMs } = attempt
     if (Date.now() > attempt.untilMs) return this.expiredPage(site.url + path)
-    const demands = this.options.demandsOf(site)
-    const provided = await this.provider.redeem(callback, attempt, demands.areMissingIn)
-    if ('failure' in provided) return this.failurePage(provided, site.url + path)
+    const requirements = this.options.getRequirements(site)
+    const identity = await this.provider.redeem(callback, attempt, requirements.areMissingIn)
+    if ('failure' in identity) return this.failurePage(identity, site.url + path)
     const nowMs = Date.now()
-    const session = { ...demands.userOf(provided), issuedAtMs: nowMs }
+    const session = { ...requirements.toUser(identity), issuedAtMs: nowMs }
     // A browser without the revoked cookie started a normal login, so a revocation can only be
     // checked now that the user is known.
-    const askedAtMs = Math.max(provided.authenticatedAtMs ?? nowMs, freshSinceMs ?? 0)
+    const authenticatedAtMs = Math.max(identity.authenticatedAtMs ?? nowMs, freshSinceMs ?? 0)
     const wasRevoked = (issuedAtMs: number): boolean =>
       this.options.isRevoked({ ...session, issuedAtMs, renewedAtMs: nowMs }, site)
-    if (wasRevoked(askedAtMs) && !wasRevoked(nowMs))
-      return this.toProvider({ site, path, browser }, true)
+    if (wasRevoked(authenticatedAtMs) && !wasRevoked(nowMs))
+      return this.redirectToProvider({ site, path, browser }, true)
     if (this.sessions.write(session, '', nowMs, site.prefix).length > COOKIE_BYTES_MAX) {
       const reason = 'the claims required by the access rules do not fit in a cookie'
-      return this.failurePage(shown('refused', reason), site.url + path)
+      return this.failurePage(publicFailure('refused', reason), site.url + path)
     }
-    const handOff = { session, path, browser, untilMs: nowMs + HAND_OFF_MS }
-    const ticket = this.handOffs.close(handOff, placeOf(site))
+    const handOff = { session, path, browser, untilMs: nowMs + HAND_OFF_TTL_MS }
+    const ticket = this.handOffs.seal(handOff, getSiteId(site))
     return redirect(`${site.url}${HAND_OFF_PATH}?ticket=${ticket}`)
   }
 
-  handOff(site: Site, query: URLSearchParams, fields: Readonly<Fields>): LocalReply {
+  handOff(site: Site, query: URLSearchParams, fields: Readonly<RawHeaders>): LocalReply {
     const { sessions, options } = this
-    const handOff = this.handOffs.open(query.get('ticket') ?? '', placeOf(site))
+    const handOff = this.handOffs.open(query.get('ticket') ?? '', getSiteId(site))
     if (handOff === undefined) return browserPage(NO_ATTEMPT)
-    const back = site.url + handOff.path
+    const returnTo = site.url + handOff.path
     const nowMs = Date.now()
-    if (nowMs > handOff.untilMs) return this.expiredPage(back)
+    if (nowMs > handOff.untilMs) return this.expiredPage(returnTo)
     const nonce = this.nonce.read(fields)
-    if (nonce === undefined) return browserPage({ ...NO_COOKIE, link: tryAgain(back) })
+    if (nonce === undefined) return browserPage({ ...NO_COOKIE, link: retryLink(returnTo) })
     // Two tabs started a login at once, and the other tab's nonce cookie won. The page restarts the
     // login if necessary.
-    if (hashed(nonce) !== handOff.browser) return redirect(back)
-    this.count('done')
+    if (hashNonce(nonce) !== handOff.browser) return redirect(returnTo)
+    this.countLogin('done')
     options.logger.info('logged in', { subject: handOff.session.subject, url: site.url })
-    const cookie = sessions.write(handOff.session, placeOf(site), nowMs, site.prefix)
-    return redirect(back, [cookie, sessions.signedOut.below(site.prefix).clear()])
+    const cookie = sessions.write(handOff.session, getSiteId(site), nowMs, site.prefix)
+    return redirect(returnTo, [cookie, sessions.signedOut.forPathPrefix(site.prefix).clear()])
   }
 
   /**
    * Logs out and shows a confirmation page. Redirecting to the site would just start another login.
    */
-  logout(site: Site, fields: Readonly<Fields>): LocalReply {
-    if (isOfOtherOrigin(fields, new URL(site.url).origin)) {
+  logout(site: Site, fields: Readonly<RawHeaders>): LocalReply {
+    if (isCrossOrigin(fields, new URL(site.url).origin)) {
       const link = { href: site.url + LOGOUT_PATH, text: 'Sign out' }
-      return browserPage({ status: 403, title: 'Sign out?', text: ASKED_BY_OTHER, link })
+      return browserPage({ status: 403, title: 'Sign out?', text: CROSS_SITE_LOGOUT, link })
     }
     const link = { href: `${site.url}/`, text: 'Sign in again' }
     const page = browserPage({ status: 200, title: 'Signed out', text: SIGNED_OUT, link })
-    const session = this.sessions.find(fields, placeOf(site), Date.now(), site.prefix)
+    const session = this.sessions.find(fields, getSiteId(site), Date.now(), site.prefix)
     if (session !== undefined) this.options.logouts.add(session)
-    const signedOut = this.sessions.signedOut.below(site.prefix)
-    const cookies = [this.sessions.cookie.below(site.prefix).clear(), this.nonce.clear()]
+    const signedOut = this.sessions.signedOut.forPathPrefix(site.prefix)
+    const cookies = [this.sessions.cookie.forPathPrefix(site.prefix).clear(), this.nonce.clear()]
     return withCookies(page, [...cookies, signedOut.set('1', this.options.config.lifetimeMs)])
   }
 
-  private async toProvider(
-    way: Pick<Attempt, 'site' | 'path' | 'browser'>,
-    isFresh: boolean,
+  private async redirectToProvider(
+    returnState: Pick<LoginAttempt, 'site' | 'path' | 'browser'>,
+    forceLogin: boolean,
     cookies: readonly string[] = [],
   ): Promise<LocalReply> {
     const nowMs = Date.now()
-    const challenge = { verifier: randomText(), freshSinceMs: isFresh ? nowMs : undefined }
-    const state = this.attempts.close({ ...way, ...challenge, untilMs: nowMs + ATTEMPT_MS }, '')
+    const challenge = { verifier: randomToken(), freshSinceMs: forceLogin ? nowMs : undefined }
+    const state = this.attempts.seal(
+      { ...returnState, ...challenge, untilMs: nowMs + ATTEMPT_TTL_MS },
+      '',
+    )
     const url = await this.provider.authorizationUrl(state, challenge)
-    if (!(url instanceof URL)) return this.failurePage(url, way.site.url + way.path)
+    if (!(url instanceof URL)) return this.failurePage(url, returnState.site.url + returnState.path)
     return redirect(url.href, cookies)
   }
 
-  private count(outcome: 'done' | 'expired' | ProviderFailure['failure']): void {
+  private countLogin(outcome: 'done' | 'expired' | ProviderFailure['failure']): void {
     this.options.logins.with(this.options.port, outcome).inc()
   }
 
-  private expiredPage(back: string): LocalReply {
-    this.count('expired')
+  private expiredPage(returnTo: string): LocalReply {
+    this.countLogin('expired')
     const text = 'The sign-in took too long.'
-    return browserPage({ status: 400, title: 'Sign-in expired', text, link: tryAgain(back) })
+    return browserPage({ status: 400, title: 'Sign-in expired', text, link: retryLink(returnTo) })
   }
 
-  private failurePage({ failure, reason, note }: ProviderFailure, back: string): LocalReply {
-    this.count(failure)
+  private failurePage({ failure, reason, note }: ProviderFailure, returnTo: string): LocalReply {
+    this.countLogin(failure)
     return {
       ...browserPage({
         ...FAILURES[failure],
         ...(note !== undefined && { note }),
-        link: tryAgain(back),
+        link: retryLink(returnTo),
       }),
       detail: reason,
     }
@@ -266,7 +277,7 @@ const FORM_NOT_SENT: BrowserPage = {
 
 const SIGNED_OUT =
   'You are signed out of this site. Other sites and your provider are not affected.'
-const ASKED_BY_OTHER = 'Another site sent you here. You have not been signed out yet.'
+const CROSS_SITE_LOGOUT = 'Another site sent you here. You have not been signed out yet.'
 
 const NO_ATTEMPT: BrowserPage = {
   status: 400,
@@ -291,13 +302,14 @@ const FAILURES = {
   stale: {
     status: 403,
     title: 'Sign in again',
-    text: 'The provider did not ask you to reauthenticate. Try again, or sign out at the ' +
+    text:
+      'The provider did not ask you to reauthenticate. Try again, or sign out at the ' +
       'provider first.',
   },
 } as const satisfies Record<ProviderFailure['failure'], BrowserPage>
 
 /** Returns the string that binds a sealed value to a site. */
-export function placeOf({ url, key }: Site): string {
+export function getSiteId({ url, key }: Site): string {
   return `${url} ${key}`
 }
 
@@ -305,16 +317,16 @@ export function placeOf({ url, key }: Site): string {
  * Sanitizes the path to return to after login. It is always appended to the site's URL, so `//x`
  * and `/\x` cannot become open redirects.
  */
-export function returnPath(target: string): string {
-  const escaped = target.replace(/[^\x21-\x7e]/g, (sign) =>
-    sign > '\xff' ? '' : `%${sign.charCodeAt(0).toString(16).padStart(2, '0')}`,
+export function sanitizeReturnPath(target: string): string {
+  const escaped = target.replace(/[^\x21-\x7e]/g, (char) =>
+    char > '\xff' ? '' : `%${char.charCodeAt(0).toString(16).padStart(2, '0')}`,
   )
-  const shorter = [escaped, escaped.replace(/\?.*/, '')]
-  return shorter.find((path) => path.startsWith('/') && path.length <= PATH_MAX) ?? '/'
+  const candidates = [escaped, escaped.replace(/\?.*/, '')]
+  return candidates.find((path) => path.startsWith('/') && path.length <= PATH_MAX) ?? '/'
 }
 
 function withCookies(reply: LocalReply, cookies: readonly string[]): LocalReply {
-  return { ...reply, fields: { ...reply.fields, 'Set-Cookie': cookies } }
+  return { ...reply, headers: { ...reply.headers, 'Set-Cookie': cookies } }
 }
 
 function redirect(location: string, cookies: readonly string[] = []): LocalReply {
@@ -322,14 +334,14 @@ function redirect(location: string, cookies: readonly string[] = []): LocalReply
   return withCookies(localReply(302, { ...fields, 'Referrer-Policy': 'no-referrer' }), cookies)
 }
 
-function tryAgain(href: string): BrowserPage['link'] {
+function retryLink(href: string): BrowserPage['link'] {
   return { href, text: 'Try again' }
 }
 
-function randomText(): string {
+function randomToken(): string {
   return randomBytes(32).toString('base64url')
 }
 
-function hashed(nonce: string): string {
+function hashNonce(nonce: string): string {
   return hash('sha256', nonce, 'base64url')
 }

@@ -1,6 +1,6 @@
 import type { RouteKey } from '../../../cluster/route-key.ts'
 import { clusterSecrets } from '../../membership/key-ring.ts'
-import { callbackOrigin, hasLogin } from '../../access/login-settings.ts'
+import { getCallbackOrigin, hasLogin } from '../../access/login-settings.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import { defineFeature, type FeatureParts, type NodeServices } from '../feature.ts'
 import { DashboardLogin } from './dashboard-login.ts'
@@ -12,10 +12,10 @@ import { Logouts } from './logouts.ts'
 export const login = defineFeature({
   build: (node, primary): FeatureParts => {
     const { proxy, admin } = node.config
-    const callbackUrl = hasLogin(proxy.login) ? callbackOrigin(proxy) : undefined
+    const callbackUrl = hasLogin(proxy.login) ? getCallbackOrigin(proxy) : undefined
     if (callbackUrl === undefined && !hasLogin(admin.login)) return {}
     const hasDashboard = primary !== undefined && hasLogin(admin.login)
-    const shared = sharedOptions(node)
+    const shared = buildSharedOptions(node)
     const adminLogin = hasDashboard
       ? new DashboardLogin(admin.login, admin.auth.leewayMs, shared)
       : undefined
@@ -27,7 +27,7 @@ export const login = defineFeature({
   },
 })
 
-function sharedOptions(node: NodeServices): SharedOptions {
+function buildSharedOptions(node: NodeServices): SharedOptions {
   const { config, logger, metrics, authentication } = node
   const help = 'Browser logins through the OIDC provider, by port and outcome.'
   return {

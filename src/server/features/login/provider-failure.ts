@@ -1,4 +1,4 @@
-import { OTHER_ISSUER } from '../../../auth/issuer-metadata.ts'
+import { ISSUER_MISMATCH } from '../../../auth/issuer-metadata.ts'
 import { describeError, errorCode } from '../../../std/errors.ts'
 import { isObject } from '../../../std/shape.ts'
 
@@ -23,7 +23,7 @@ const REASON_MAX = 500
 const VALUE_MAX = 150
 
 /** The `openid-client` error codes for a response that was parsed but failed validation. */
-const INVALID = new Set([
+const VALIDATION_ERROR_CODES = new Set([
   'OAUTH_INVALID_RESPONSE',
   'OAUTH_JSON_ATTRIBUTE_COMPARISON_FAILED',
   'OAUTH_JWT_CLAIM_COMPARISON_FAILED',
@@ -32,22 +32,23 @@ const INVALID = new Set([
 ])
 
 /** Converts an error from discovery, an HTTP request or `openid-client` to a ProviderFailure. */
-export function failureOf(error: unknown): ProviderFailure {
-  const { error: code, error_description: words, cause } = error as Record<string, unknown>
-  const said = [code, words].filter((part) => typeof part === 'string').join(': ')
-  if (said !== '') return shown(code === 'access_denied' ? 'denied' : 'refused', said)
-  if (cause instanceof Error && INVALID.has(errorCode(error) ?? '')) {
+export function toProviderFailure(error: unknown): ProviderFailure {
+  const { error: code, error_description: description, cause } = error as Record<string, unknown>
+  const providerMessage = [code, description].filter((part) => typeof part === 'string').join(': ')
+  if (providerMessage !== '')
+    return publicFailure(code === 'access_denied' ? 'denied' : 'refused', providerMessage)
+  if (cause instanceof Error && VALIDATION_ERROR_CODES.has(errorCode(error) ?? '')) {
     // Do not include the whole cause chain, which may contain a token.
-    return shown('refused', mismatchIn(cause.cause) ?? cause.message)
+    return publicFailure('refused', describeMismatch(cause.cause) ?? cause.message)
   }
   const status = cause instanceof Response ? ` (status ${cause.status})` : ''
   const reason = (describeError(error) + status).slice(0, REASON_MAX)
-  if (errorCode(error) !== OTHER_ISSUER) return { failure: 'unavailable', reason }
+  if (errorCode(error) !== ISSUER_MISMATCH) return { failure: 'unavailable', reason }
   return { failure: 'refused', reason, note: 'the provider names another issuer than the settings' }
 }
 
 /** Creates a failure whose reason may be shown in the browser. */
-export function shown(failure: ProviderFailure['failure'], text: string): ProviderFailure {
+export function publicFailure(failure: ProviderFailure['failure'], text: string): ProviderFailure {
   const reason = text.slice(0, REASON_MAX)
   return { failure, reason, note: reason }
 }
@@ -55,18 +56,19 @@ export function shown(failure: ProviderFailure['failure'], text: string): Provid
 /**
  * Formats the expected and actual values from the details of a failed `openid-client` comparison.
  */
-function mismatchIn(details: unknown): string | undefined {
+function describeMismatch(details: unknown): string | undefined {
   if (!isObject(details)) return undefined
   const { claim, claims, attribute, body, header, parameters, expected, now, tolerance } = details
-  const mismatch = (what: string, found: unknown): string =>
-    `${what}: expected ${valueText(expected)}, found ${valueText(found)}`
+  const mismatch = (label: string, actual: unknown): string =>
+    `${label}: expected ${formatValue(expected)}, found ${formatValue(actual)}`
   if (typeof claim === 'string' && isObject(claims)) {
-    const what = `${claim} of the ID token`
-    if (typeof now !== 'number') return mismatch(what, claims[claim])
+    const label = `${claim} of the ID token`
+    if (typeof now !== 'number') return mismatch(label, claims[claim])
     const leewayS = Number(tolerance)
-    const bound = claim === 'exp' ? `after ${time(now - leewayS)}` : `by ${time(now + leewayS)}`
+    const bound =
+      claim === 'exp' ? `after ${formatTime(now - leewayS)}` : `by ${formatTime(now + leewayS)}`
     const remedy = 'synchronize the clocks, or raise auth.leeway'
-    return `${what}: expected ${bound}, found ${time(Number(claims[claim]))}; ${remedy}`
+    return `${label}: expected ${bound}, found ${formatTime(Number(claims[claim]))}; ${remedy}`
   }
   if (expected === undefined) return undefined
   if (attribute === 'sub' && isObject(body)) return mismatch('sub of userinfo', body['sub'])
@@ -75,11 +77,11 @@ function mismatchIn(details: unknown): string | undefined {
   return mismatch('iss of the callback', parameters.get('iss'))
 }
 
-function valueText(value: unknown): string {
+function formatValue(value: unknown): string {
   return value === undefined ? 'none' : JSON.stringify(value).slice(0, VALUE_MAX)
 }
 
-function time(seconds: number): string {
+function formatTime(seconds: number): string {
   const date = new Date(seconds * 1_000)
   return Number.isNaN(date.getTime()) ? String(seconds) : date.toISOString()
 }

@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto'
 import type * as OpenId from 'openid-client'
 import {
-  isForAllTenants,
+  isMultiTenantIssuer,
   type IssuerMetadata,
   readMetadata,
 } from '../../../auth/issuer-metadata.ts'
@@ -15,7 +15,7 @@ import { FairShares } from '../../../std/fair-shares.ts'
 import { RepeatFilter } from '../../../std/repeat-filter.ts'
 import { isObject } from '../../../std/shape.ts'
 import { isSecureUrl, type LoginConfig } from '../../access/login-settings.ts'
-import { failureOf, type ProviderFailure, shown } from './provider-failure.ts'
+import { toProviderFailure, type ProviderFailure, publicFailure } from './provider-failure.ts'
 
 /** A user's claims, from the ID token and the userinfo endpoint. */
 export interface ProvidedClaims {
@@ -25,7 +25,7 @@ export interface ProvidedClaims {
 }
 
 /** The result of redeeming an authorization code. */
-export interface Redeemed extends ProvidedClaims {
+export interface LoginResult extends ProvidedClaims {
   /**
    * When the provider last authenticated the user, by this node's clock. 0 if the provider supports
    * `auth_time` but did not send it; undefined if it does not support it.
@@ -34,7 +34,7 @@ export interface Redeemed extends ProvidedClaims {
 }
 
 /** The values that bind an authorization request to its callback. */
-export interface Challenge {
+export interface LoginChallenge {
   readonly verifier: string
   /**
    * Set to force reauthentication: the provider must have authenticated the user after this time.
@@ -46,7 +46,7 @@ export interface ProviderOptions {
   readonly config: LoginConfig
   readonly redirectUri: string
   /** The settings path to use in error messages, such as `proxy: login`. */
-  readonly place: string
+  readonly settingsPath: string
   /** The port's `auth.leeway`. */
   readonly leewayMs: number
   readonly logger: Logger
@@ -61,12 +61,12 @@ export interface Callback {
 const TIMEOUT_S = 5
 const RESPONSE_BYTES_MAX = 1024 * 1024
 /** The maximum number of concurrent code exchanges per process. */
-const REDEEMING_MAX = 100
+const CODE_EXCHANGES_MAX = 100
 /**
  * How long discovery results are cached. Kept short, so that users are not redirected to a provider
  * that is down.
  */
-const DISCOVERY_MS = 1_000
+const DISCOVERY_TTL_MS = 1_000
 /**
  * The minimum clock leeway. An ID token comes straight from the provider, so strict time checks add
  * little security.
@@ -74,7 +74,7 @@ const DISCOVERY_MS = 1_000
 const LEEWAY_MIN_MS = 30_000
 /** `iat` and `auth_time` have a resolution of one second. */
 const ROUNDING_MS = 1_000
-const SAME_WARNING_MS = 10_000
+const WARNING_INTERVAL_MS = 10_000
 
 interface Client {
   readonly library: typeof OpenId
@@ -86,30 +86,30 @@ interface Client {
  * An OIDC client for the authorization code flow with PKCE. It contacts the provider only on first
  * use.
  */
-export class Provider {
+export class OidcProvider {
   private readonly config: LoginConfig
   private readonly redirectUri: string
   private readonly leewayMs: number
   private readonly logger: Logger
   private readonly tls: ClientTlsFiles
-  private readonly warnings = new RepeatFilter(SAME_WARNING_MS)
+  private readonly warnings = new RepeatFilter(WARNING_INTERVAL_MS)
   private discovery: Promise<Client> | undefined
-  private discoveredUntilMs = 0
-  private readonly redeeming = new FairShares(REDEEMING_MAX)
+  private discoveryExpiresAtMs = 0
+  private readonly codeExchanges = new FairShares(CODE_EXCHANGES_MAX)
 
   /** Throws a TlsError if the TLS files cannot be loaded. */
-  constructor({ config, redirectUri, place, leewayMs, logger }: ProviderOptions) {
+  constructor({ config, redirectUri, settingsPath, leewayMs, logger }: ProviderOptions) {
     this.config = config
     this.redirectUri = redirectUri
     this.leewayMs = Math.max(leewayMs, LEEWAY_MIN_MS)
     this.logger = logger
-    this.tls = new ClientTlsFiles(config.tls, `${place}: tls`, logger)
+    this.tls = new ClientTlsFiles(config.tls, `${settingsPath}: tls`, logger)
   }
 
   /** Builds the provider URL at which a browser logs in. */
   async authorizationUrl(
     state: string,
-    { verifier, freshSinceMs }: Challenge,
+    { verifier, freshSinceMs }: LoginChallenge,
   ): Promise<URL | ProviderFailure> {
     try {
       const { library, configuration } = await this.client()
@@ -117,7 +117,7 @@ export class Provider {
         redirect_uri: this.redirectUri,
         scope: [...new Set(['openid', ...this.config.scopes])].join(' '),
         state,
-        nonce: nonceOf(verifier),
+        nonce: deriveNonce(verifier),
         code_challenge: hash('sha256', verifier, 'base64url'),
         code_challenge_method: 'S256',
         // Both parameters force a new login, but only max_age makes the ID token prove it (OIDC
@@ -125,7 +125,7 @@ export class Provider {
         ...(freshSinceMs !== undefined && { prompt: 'login', max_age: '0' }),
       })
     } catch (error) {
-      return this.failed(failureOf(error))
+      return this.logFailure(toProviderFailure(error))
     }
   }
 
@@ -135,12 +135,12 @@ export class Provider {
    */
   async redeem(
     { query, clientAddress }: Callback,
-    { verifier, freshSinceMs }: Challenge,
-    lacks: (claims: Claims) => boolean,
-  ): Promise<Redeemed | ProviderFailure> {
+    { verifier, freshSinceMs }: LoginChallenge,
+    needsUserinfo: (claims: Claims) => boolean,
+  ): Promise<LoginResult | ProviderFailure> {
     const network = clientNetwork(clientAddress)
-    if (!this.redeeming.take(network)) {
-      return this.failed({ failure: 'unavailable', reason: 'too many logins at once' })
+    if (!this.codeExchanges.tryAcquire(network)) {
+      return this.logFailure({ failure: 'unavailable', reason: 'too many logins at once' })
     }
     try {
       const client = await this.client()
@@ -148,26 +148,26 @@ export class Provider {
       const url = new URL(`${this.redirectUri}?${query.toString()}`)
       const tokens = await library.authorizationCodeGrant(configuration, url, {
         pkceCodeVerifier: verifier,
-        expectedNonce: nonceOf(verifier),
+        expectedNonce: deriveNonce(verifier),
         expectedState: query.get('state') ?? '',
       })
       // The library requires an ID token when a nonce is expected.
       const idToken = tokens.claims() as OpenId.IDToken
-      const authenticatedAtMs = authenticationTime(idToken, metadata)
+      const authenticatedAtMs = getAuthenticationTime(idToken, metadata)
       if (freshSinceMs !== undefined) {
         if (authenticatedAtMs === undefined) this.warn('login not checked', NO_AUTH_TIME)
         else if (authenticatedAtMs + ROUNDING_MS < freshSinceMs)
-          return this.failed(stale(authenticatedAtMs, freshSinceMs))
+          return this.logFailure(staleLoginFailure(authenticatedAtMs, freshSinceMs))
       }
-      const userinfo = lacks(idToken)
+      const userinfo = needsUserinfo(idToken)
         ? await this.userinfo(client, tokens.access_token, idToken.sub)
         : {}
-      this.warnOfDistributed({ ...userinfo, ...idToken })
+      this.warnAboutDistributedClaims({ ...userinfo, ...idToken })
       return { idToken, userinfo, authenticatedAtMs }
     } catch (error) {
-      return this.failed(failureOf(error))
+      return this.logFailure(toProviderFailure(error))
     } finally {
-      this.redeeming.release(network)
+      this.codeExchanges.release(network)
     }
   }
 
@@ -199,19 +199,20 @@ export class Provider {
    * Warns about distributed claims (OIDC Core §5.6.2), which are not fetched. Entra sends `groups`
    * this way for users in more than 200 groups.
    */
-  private warnOfDistributed({ _claim_names: names, sub }: Claims): void {
+  private warnAboutDistributedClaims({ _claim_names: names, sub }: Claims): void {
     if (!isObject(names)) return
     const claims = Object.keys(names).join(', ').slice(0, 100)
-    const reason = `the provider sent only a reference to ${claims} (distributed claims), as it does for ` +
+    const reason =
+      `the provider sent only a reference to ${claims} (distributed claims), as it does for ` +
       'too many groups'
     this.warn('login lacks claims', reason, { subject: String(sub) })
   }
 
   private async client(): Promise<Client> {
-    if (this.discovery === undefined || performance.now() > this.discoveredUntilMs) {
-      this.discoveredUntilMs = Number.POSITIVE_INFINITY
+    if (this.discovery === undefined || performance.now() > this.discoveryExpiresAtMs) {
+      this.discoveryExpiresAtMs = Number.POSITIVE_INFINITY
       this.discovery = this.discover().finally(() => {
-        this.discoveredUntilMs = performance.now() + DISCOVERY_MS
+        this.discoveryExpiresAtMs = performance.now() + DISCOVERY_TTL_MS
       })
     }
     return this.discovery
@@ -224,7 +225,7 @@ export class Provider {
     const read = async (url: URL): Promise<string> => readDocument(url, TIMEOUT_S * 1_000, access)
     const metadata = await readMetadata(issuer, read, true)
     const tolerance = { [library.clockTolerance]: this.leewayMs / 1_000 }
-    const configuration = await configurationOf(library, issuer, metadata, [
+    const configuration = await createClientConfiguration(library, issuer, metadata, [
       clientId,
       tolerance,
       this.authenticate,
@@ -254,7 +255,8 @@ export class Provider {
 
   private readonly fetch: OpenId.CustomFetch = async (address, { method, headers, body }) => {
     const url = new URL(address)
-    if (!isSecureUrl(url)) throw new Error(`the provider refers to ${url.origin}, which does not use TLS`)
+    if (!isSecureUrl(url))
+      throw new Error(`the provider refers to ${url.origin}, which does not use TLS`)
     const response = await sendRequest({
       url,
       tls: this.tls.current,
@@ -266,11 +268,11 @@ export class Provider {
     const bytes = await readBytes(response, RESPONSE_BYTES_MAX)
     const { statusCode: status = 0 } = response
     if (status >= 500 || status === 429) throw new Error(`${url.pathname} has status ${status}`)
-    const fields = { 'content-type': response.headers['content-type'] ?? '' }
-    return new Response(bytes.length === 0 ? null : bytes, { status, headers: fields })
+    const responseHeaders = { 'content-type': response.headers['content-type'] ?? '' }
+    return new Response(bytes.length === 0 ? null : bytes, { status, headers: responseHeaders })
   }
 
-  private failed(result: ProviderFailure): ProviderFailure {
+  private logFailure(result: ProviderFailure): ProviderFailure {
     const { failure, reason } = result
     if (this.warnings.isNew(failure, performance.now())) {
       this.logger.warn('login failed', { issuer: this.config.issuer, failure, reason })
@@ -278,9 +280,13 @@ export class Provider {
     return result
   }
 
-  private warn(message: string, reason: string, more: Readonly<Record<string, string>> = {}): void {
+  private warn(
+    message: string,
+    reason: string,
+    logFields: Readonly<Record<string, string>> = {},
+  ): void {
     if (!this.warnings.isNew(reason, performance.now())) return
-    this.logger.warn(message, { issuer: this.config.issuer, reason, ...more })
+    this.logger.warn(message, { issuer: this.config.issuer, reason, ...logFields })
   }
 }
 
@@ -289,20 +295,23 @@ export class Provider {
  * `discovery`, because the library only substitutes a token's tenant into metadata that it
  * discovered itself.
  */
-export async function configurationOf(
+export async function createClientConfiguration(
   library: typeof OpenId,
   issuer: string,
   metadata: IssuerMetadata,
   client: readonly [id: string, Partial<OpenId.ClientMetadata>, OpenId.ClientAuth],
 ): Promise<OpenId.Configuration> {
-  if (!isForAllTenants(metadata.issuer)) {
+  if (!isMultiTenantIssuer(metadata.issuer)) {
     return new library.Configuration(metadata as OpenId.ServerMetadata, ...client)
   }
-  const known = { [library.customFetch]: async (): Promise<Response> => Response.json(metadata) }
-  return library.discovery(new URL(issuer), ...client, known)
+  const discoveryOptions = {
+    [library.customFetch]: async (): Promise<Response> => Response.json(metadata),
+  }
+  return library.discovery(new URL(issuer), ...client, discoveryOptions)
 }
 
-const NO_AUTH_TIME = 'the provider does not send auth_time, so it may not have reauthenticated the user'
+const NO_AUTH_TIME =
+  'the provider does not send auth_time, so it may not have reauthenticated the user'
 
 /**
  * Returns when the user authenticated. The login's age is the difference between two provider
@@ -310,7 +319,7 @@ const NO_AUTH_TIME = 'the provider does not send auth_time, so it may not have r
  * `max_age` is set, so its absence means that someone removed `max_age` from the URL. Requiring it
  * from other providers would lock out everyone who has logged out.
  */
-function authenticationTime(
+function getAuthenticationTime(
   { iat, auth_time: authTime }: OpenId.IDToken,
   { claims_supported: supported }: IssuerMetadata,
 ): number | undefined {
@@ -318,15 +327,15 @@ function authenticationTime(
   return Array.isArray(supported) && supported.includes('auth_time') ? 0 : undefined
 }
 
-function stale(authenticatedAtMs: number, sinceMs: number): ProviderFailure {
-  const found = authenticatedAtMs > 0 ? new Date(authenticatedAtMs).toISOString() : 'none'
+function staleLoginFailure(authenticatedAtMs: number, sinceMs: number): ProviderFailure {
+  const actual = authenticatedAtMs > 0 ? new Date(authenticatedAtMs).toISOString() : 'none'
   const expected = `after ${new Date(sinceMs).toISOString()}`
-  return shown('stale', `auth_time of the ID token: expected ${expected}, found ${found}`)
+  return publicFailure('stale', `auth_time of the ID token: expected ${expected}, found ${actual}`)
 }
 
 /**
  * Derives the OIDC nonce, which binds the ID token to this login even if the provider ignores PKCE.
  */
-function nonceOf(verifier: string): string {
+function deriveNonce(verifier: string): string {
   return hash('sha256', `nonce ${verifier}`, 'base64url')
 }

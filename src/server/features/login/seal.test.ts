@@ -5,7 +5,7 @@ import { Seal } from './seal.ts'
 const seal = new Seal(['secret'], ['session', 'proxy'])
 
 test('Seal: a value decrypts only with the same site ID and purpose', () => {
-  const text = seal.close({ subject: 'alice' }, 'here')
+  const text = seal.seal({ subject: 'alice' }, 'here')
   expect(new Seal(['secret'], ['session', 'proxy']).open(text, 'here')).toEqual({
     subject: 'alice',
   })
@@ -20,14 +20,14 @@ test('Seal: during secret rotation, values sealed with the old or the new secret
   const [old, learning, writing, done] = [['a'], ['a', 'b'], ['b', 'a'], ['b']].map(
     (secrets) => new Seal(secrets, []),
   )
-  expect(writing.open(old.close(1, ''), '')).toBe(1)
-  expect(learning.open(writing.close(1, ''), '')).toBe(1)
-  expect(done.open(writing.close(1, ''), '')).toBe(1)
-  expect(done.open(old.close(1, ''), '')).toBeUndefined()
+  expect(writing.open(old.seal(1, ''), '')).toBe(1)
+  expect(learning.open(writing.seal(1, ''), '')).toBe(1)
+  expect(done.open(writing.seal(1, ''), '')).toBe(1)
+  expect(done.open(old.seal(1, ''), '')).toBeUndefined()
 })
 
 test('Seal: rejects any string that it did not produce', () => {
-  const text = seal.close('value', '')
+  const text = seal.seal('value', '')
   fc.assert(
     fc.property(fc.nat(text.length), fc.nat(text.length), fc.string(), (at, count, put) => {
       const changed = text.slice(0, at) + put + text.slice(at + count)

@@ -30,9 +30,9 @@ export class Seal<Value> {
     )
   }
 
-  close(value: Value, place: string): string {
+  seal(value: Value, siteId: string): string {
     const salt = randomBytes(SALT_BYTES)
-    const cipher = createCipheriv(CIPHER, keyOf(this.keys[0] as Buffer, salt, place), NONCE)
+    const cipher = createCipheriv(CIPHER, deriveKey(this.keys[0] as Buffer, salt, siteId), NONCE)
     const encrypted = [cipher.update(JSON.stringify(value)), cipher.final()]
     return Buffer.concat([salt, ...encrypted, cipher.getAuthTag()]).toString('base64url')
   }
@@ -40,14 +40,14 @@ export class Seal<Value> {
   /**
    * Decrypts a value. Returns undefined unless `seal` produced this string for the same site ID.
    */
-  open(text: string, place: string): Value | undefined {
+  open(text: string, siteId: string): Value | undefined {
     const bytes = Buffer.from(text, 'base64url')
     if (bytes.length <= SALT_BYTES + TAG_BYTES || bytes.toString('base64url') !== text) {
       return undefined
     }
     const salt = bytes.subarray(0, SALT_BYTES)
     for (const key of this.keys) {
-      const decipher = createDecipheriv(CIPHER, keyOf(key, salt, place), NONCE)
+      const decipher = createDecipheriv(CIPHER, deriveKey(key, salt, siteId), NONCE)
       decipher.setAuthTag(bytes.subarray(-TAG_BYTES))
       const json = decipher.update(bytes.subarray(SALT_BYTES, -TAG_BYTES))
       try {
@@ -61,6 +61,6 @@ export class Seal<Value> {
   }
 }
 
-function keyOf(key: Buffer, salt: Buffer, place: string): Buffer {
-  return createHmac('sha256', key).update(salt).update(place).digest()
+function deriveKey(key: Buffer, salt: Buffer, siteId: string): Buffer {
+  return createHmac('sha256', key).update(salt).update(siteId).digest()
 }

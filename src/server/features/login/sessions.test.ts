@@ -1,22 +1,22 @@
 import { randomUUID } from 'node:crypto'
 import { expect, test } from 'vitest'
-import { unmetCondition } from '../../access/rules/claim-conditions.ts'
-import { OPENED_MAX, Sessions } from './sessions.ts'
-import { Demands } from './user.ts'
+import { findUnmetCondition } from '../../access/rules/claim-conditions.ts'
+import { CACHE_SIZE_MAX, Sessions } from './sessions.ts'
+import { ClaimRequirements } from './user.ts'
 
 const CONFIG = { issuer: 'https://id', clientId: 'piko', idleTimeoutMs: 1_000, lifetimeMs: 2_500 }
 const SESSION = { subject: 'alice', groups: [], claims: {}, chosenFor: '', issuedAtMs: 0 }
 
 const USUAL = { nameClaim: '', emailClaim: '', groupsClaim: '', trustEmail: false }
 
-const meets = (user, pair) => unmetCondition([pair], user) === undefined
+const meets = (user, pair) => findUnmetCondition([pair], user) === undefined
 const sent = (setCookie: string) => ['Cookie', setCookie.split(';')[0]]
 
 const userOf = (idToken, userinfo, ...rules: string[][]) =>
-  new Demands(
+  new ClaimRequirements(
     rules.map((claims) => ({ claims })),
     USUAL,
-  ).userOf({
+  ).toUser({
     idToken: { sub: 'alice', ...idToken },
     userinfo,
   })
@@ -24,10 +24,10 @@ const userOf = (idToken, userinfo, ...rules: string[][]) =>
 test('Sessions: activity extends the idle timeout but not the absolute lifetime', () => {
   const sessions = new Sessions('proxy', CONFIG, ['secret'])
   let fields = sent(sessions.write(SESSION, 'here', 0))
-  expect(sessions.renewal(sessions.find(fields, 'here', 99), 'here', 99)).toBeUndefined()
+  expect(sessions.renewIfDue(sessions.find(fields, 'here', 99), 'here', 99)).toBeUndefined()
   expect(sessions.find(fields, 'here', 1_000)).toBeUndefined()
   for (const nowMs of [999, 1_998, 2_499]) {
-    fields = sent(sessions.renewal(sessions.find(fields, 'here', nowMs), 'here', nowMs))
+    fields = sent(sessions.renewIfDue(sessions.find(fields, 'here', nowMs), 'here', nowMs))
   }
   expect(sessions.find(fields, 'here', 2_499)).toBeDefined()
   expect(sessions.find(fields, 'here', 2_500)).toBeUndefined()
@@ -55,9 +55,9 @@ test('Sessions: rejects sessions from another port, provider or client', () => {
 
 test('Sessions: the decryption cache is bounded, and evicted sessions remain valid', () => {
   const sessions = new Sessions('proxy', CONFIG, ['secret'])
-  const all = Array.from({ length: OPENED_MAX + 1 }, () => sent(sessions.write(SESSION, '', 0)))
+  const all = Array.from({ length: CACHE_SIZE_MAX + 1 }, () => sent(sessions.write(SESSION, '', 0)))
   for (const fields of all) sessions.find(fields, '', 0)
-  expect(sessions.openedCount).toBe(OPENED_MAX)
+  expect(sessions.cachedCount).toBe(CACHE_SIZE_MAX)
   expect(sessions.find(all[0], '', 0)).toBeDefined()
 })
 
@@ -97,7 +97,7 @@ test('ClaimRequirements: a session keeps the value that satisfies a nested claim
   const pairs = ['realm_access/roles: b', 'upn: *@corp.test']
   const user = userOf(idToken, {}, pairs)
   expect(user.claims).toEqual({ 'realm_access/roles': ['b'], upn: ['Ann@Corp.test'] })
-  expect(unmetCondition(pairs, user)).toBeUndefined()
+  expect(findUnmetCondition(pairs, user)).toBeUndefined()
 })
 
 test.each([
@@ -110,15 +110,20 @@ test.each([
   [{ name: 'Ann' }, [], { nameClaim: 'upn' }, true],
   [{ name: 'Ann' }, [], { groupsClaim: 'groups' }, true],
   [{}, [], {}, true],
-])('ClaimRequirements: with %j, the rule %j and %j, userinfo is needed: %s', (idToken, claims, settings, isNeeded) => {
-  const demands = new Demands([{ claims }], { ...USUAL, ...settings })
-  expect(demands.areMissingIn({ sub: 'ann', ...idToken })).toBe(isNeeded)
-})
+])(
+  'ClaimRequirements: with %j, the rule %j and %j, userinfo is needed: %s',
+  (idToken, claims, settings, isNeeded) => {
+    const demands = new ClaimRequirements([{ claims }], { ...USUAL, ...settings })
+    expect(demands.areMissingIn({ sub: 'ann', ...idToken })).toBe(isNeeded)
+  },
+)
 
 test('Sessions: traffic on a connection and other browser requests both extend its idle timeout', () => {
   const sessions = new Sessions('proxy', CONFIG, ['secret'])
   const session = sessions.find(sent(sessions.write(SESSION, '', 0)), '', 0)
-  expect([0, 700, 2_000].map((ms) => sessions.endOfUse(session, ms))).toEqual([1_000, 1_700, 2_500])
-  sessions.renewal(session, '', 900)
-  expect(sessions.endOfUse(session, 0)).toBe(1_900)
+  expect([0, 700, 2_000].map((ms) => sessions.getConnectionExpiryMs(session, ms))).toEqual([
+    1_000, 1_700, 2_500,
+  ])
+  sessions.renewIfDue(session, '', 900)
+  expect(sessions.getConnectionExpiryMs(session, 0)).toBe(1_900)
 })

@@ -1,4 +1,4 @@
-import type { Fields } from '../../../http/fields.ts'
+import type { RawHeaders } from '../../../http/headers.ts'
 import { BoundedMap } from '../../../std/bounded-map.ts'
 import type { LoginConfig } from '../../access/login-settings.ts'
 import { Cookie } from '../../access/cookies.ts'
@@ -11,9 +11,9 @@ export interface Session extends User {
   readonly renewedAtMs: number
 }
 
-interface Opened {
+interface CachedSession {
   readonly text: string
-  readonly place: string
+  readonly siteId: string
   readonly session: Session
 }
 
@@ -21,20 +21,20 @@ interface Opened {
  * The number of decrypted cookies cached per process. Each entry holds up to 4 KiB twice: encrypted
  * and decrypted.
  */
-export const OPENED_MAX = 4_096
+export const CACHE_SIZE_MAX = 4_096
 
 /**
  * A cookie is renewed after this fraction of the idle timeout or this interval, whichever is
  * shorter.
  */
-const RENEWAL_PART = 0.1
-const RENEWAL_MS = 300_000
+const RENEWAL_FRACTION = 0.1
+const RENEWAL_INTERVAL_MS = 300_000
 
 /**
  * The cache key is the cookie's last characters. They are part of the auth tag, so they are
  * effectively random, and much cheaper to hash than the whole cookie.
  */
-const KEY_LENGTH = 12
+const CACHE_KEY_LENGTH = 12
 
 /** Returns an ID for a session that stays the same across renewals. */
 export function sessionId({ issuedAtMs, subject }: Session): string {
@@ -57,11 +57,11 @@ export class Sessions {
    * Decrypts cookies sealed with `cluster.previous_secrets`. Those sessions are renewed
    * immediately.
    */
-  private readonly previous: Seal<Session>
-  private readonly ofPrevious = new WeakSet<Session>()
-  private readonly opened = new BoundedMap<string, Opened>(OPENED_MAX)
+  private readonly previousSeal: Seal<Session>
+  private readonly sealedWithPreviousSecret = new WeakSet<Session>()
+  private readonly cache = new BoundedMap<string, CachedSession>(CACHE_SIZE_MAX)
   /** The latest renewal of each session that this process has seen, by `sessionId`. */
-  private readonly renewals = new BoundedMap<string, number>(OPENED_MAX)
+  private readonly renewals = new BoundedMap<string, number>(CACHE_SIZE_MAX)
   private readonly loggedOut: { has(session: Session): boolean }
 
   constructor(
@@ -76,74 +76,83 @@ export class Sessions {
     this.signedOut = new Cookie(`${port}-signed-out`)
     const purpose = ['session', port, config.issuer, config.clientId]
     this.seal = new Seal(secrets.slice(0, 1), purpose)
-    this.previous = new Seal(secrets.slice(1), purpose)
+    this.previousSeal = new Seal(secrets.slice(1), purpose)
   }
 
-  get openedCount(): number {
-    return this.opened.size
+  get cachedCount(): number {
+    return this.cache.size
   }
 
   /**
    * Returns the request's session, unless it has expired or logged out. For `prefix`, see `Cookie`.
    */
-  find(fields: Readonly<Fields>, place: string, nowMs: number, prefix = ''): Session | undefined {
-    const text = this.cookie.below(prefix).read(fields)
-    const signedOut = this.signedOut.below(prefix)
-    if (text === undefined || signedOut.read(fields) !== undefined) return undefined
-    const session = this.open(text, place)
+  find(
+    headers: Readonly<RawHeaders>,
+    siteId: string,
+    nowMs: number,
+    prefix = '',
+  ): Session | undefined {
+    const text = this.cookie.forPathPrefix(prefix).read(headers)
+    const signedOut = this.signedOut.forPathPrefix(prefix)
+    if (text === undefined || signedOut.read(headers) !== undefined) return undefined
+    const session = this.open(text, siteId)
     if (session === undefined || this.loggedOut.has(session)) return undefined
-    return nowMs < this.endOf(session) ? session : undefined
+    return nowMs < this.getExpiryMs(session) ? session : undefined
   }
 
   /**
    * Returns when the session of an open connection expires, given that the connection last carried
    * data at `usedAtMs`.
    */
-  endOfUse(session: Session, usedAtMs: number): number {
+  getConnectionExpiryMs(session: Session, usedAtMs: number): number {
     if (this.loggedOut.has(session)) return 0
     const renewedAtMs = Math.max(usedAtMs, this.renewals.get(sessionId(session)) ?? 0)
-    return this.endOf({ issuedAtMs: session.issuedAtMs, renewedAtMs })
+    return this.getExpiryMs({ issuedAtMs: session.issuedAtMs, renewedAtMs })
   }
 
   /** Returns the Set-Cookie value for a session that is renewed now. */
-  write(session: Omit<Session, 'renewedAtMs'>, place: string, nowMs: number, prefix = ''): string {
+  write(session: Omit<Session, 'renewedAtMs'>, siteId: string, nowMs: number, prefix = ''): string {
     const renewed = { ...session, renewedAtMs: nowMs }
-    const cookie = this.cookie.below(prefix)
-    return cookie.set(this.seal.close(renewed, place), this.endOf(renewed) - nowMs)
+    const cookie = this.cookie.forPathPrefix(prefix)
+    return cookie.set(this.seal.seal(renewed, siteId), this.getExpiryMs(renewed) - nowMs)
   }
 
   /** Like `write`, but returns undefined if the browser's cookie does not need renewing yet. */
-  renewal(session: Session, place: string, nowMs: number, prefix = ''): string | undefined {
-    const afterMs = Math.min(this.config.idleTimeoutMs * RENEWAL_PART, RENEWAL_MS)
-    const isRecent = nowMs - session.renewedAtMs < afterMs && !this.ofPrevious.has(session)
+  renewIfDue(session: Session, siteId: string, nowMs: number, prefix = ''): string | undefined {
+    const renewAfterMs = Math.min(this.config.idleTimeoutMs * RENEWAL_FRACTION, RENEWAL_INTERVAL_MS)
+    const isRecent =
+      nowMs - session.renewedAtMs < renewAfterMs && !this.sealedWithPreviousSecret.has(session)
     if (isRecent) return undefined
-    this.noteRenewal(session, nowMs)
-    return this.write(session, place, nowMs, prefix)
+    this.recordRenewal(session, nowMs)
+    return this.write(session, siteId, nowMs, prefix)
   }
 
-  private noteRenewal(session: Session, atMs: number): void {
+  private recordRenewal(session: Session, atMs: number): void {
     const id = sessionId(session)
     const latestMs = Math.max(atMs, this.renewals.get(id) ?? 0)
     this.renewals.delete(id)
     this.renewals.set(id, latestMs)
   }
 
-  private endOf({ issuedAtMs, renewedAtMs }: Pick<Session, 'issuedAtMs' | 'renewedAtMs'>): number {
+  private getExpiryMs({
+    issuedAtMs,
+    renewedAtMs,
+  }: Pick<Session, 'issuedAtMs' | 'renewedAtMs'>): number {
     return Math.min(issuedAtMs + this.config.lifetimeMs, renewedAtMs + this.config.idleTimeoutMs)
   }
 
-  private open(text: string, place: string): Session | undefined {
-    const { opened } = this
-    const known = opened.get(text.slice(-KEY_LENGTH))
-    if (known?.text === text && known.place === place) return known.session
-    const current = this.seal.open(text, place)
-    const session = current ?? this.previous.open(text, place)
+  private open(text: string, siteId: string): Session | undefined {
+    const { cache } = this
+    const cached = cache.get(text.slice(-CACHE_KEY_LENGTH))
+    if (cached?.text === text && cached.siteId === siteId) return cached.session
+    const current = this.seal.open(text, siteId)
+    const session = current ?? this.previousSeal.open(text, siteId)
     if (session === undefined) return undefined
-    if (current === undefined) this.ofPrevious.add(session)
-    this.noteRenewal(session, session.renewedAtMs)
+    if (current === undefined) this.sealedWithPreviousSecret.add(session)
+    this.recordRenewal(session, session.renewedAtMs)
     // Copy the string, because a slice would keep the whole request head in memory.
     const copy = Buffer.from(text, 'latin1').toString('latin1')
-    opened.set(copy.slice(-KEY_LENGTH), { text: copy, place, session })
+    cache.set(copy.slice(-CACHE_KEY_LENGTH), { text: copy, siteId, session })
     return session
   }
 }

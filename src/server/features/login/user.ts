@@ -1,8 +1,8 @@
 import { hash } from 'node:crypto'
 import type { CallerSettings } from '../../../auth/caller-settings.ts'
 import type { Claims } from '../../../auth/claims.ts'
-import { type Caller, callerOf, valuesOf } from '../../access/caller.ts'
-import { type ClaimCondition, conditionsOf } from '../../access/rules/claim-conditions.ts'
+import { type Caller, callerFromClaims, getCallerValues } from '../../access/caller.ts'
+import { type ClaimCondition, parseClaimConditions } from '../../access/rules/claim-conditions.ts'
 import type { ProvidedClaims } from './provider.ts'
 
 /** The caller details stored in a session. */
@@ -24,21 +24,21 @@ const ALWAYS_KEPT = new Set(['sub', 'email', 'groups'])
 const PROFILE_CLAIMS = ['email', 'groups', 'name', 'preferred_username', 'upn', 'unique_name']
 
 /** The claims that one site's access rules require. */
-export class Demands {
+export class ClaimRequirements {
   readonly digest: string
   private readonly conditions: readonly ClaimCondition[]
   private readonly settings: CallerSettings
 
   constructor(rules: readonly { readonly claims: readonly string[] }[], settings: CallerSettings) {
     const { emailClaim, groupsClaim, trustEmail } = settings
-    const asked = rules.map(({ claims }) => claims)
+    const ruleClaims = rules.map(({ claims }) => claims)
     // When these settings are unset, the digest matches that of 0.3.0 nodes, which may serve the
     // same browser.
-    const chosen = [emailClaim, groupsClaim, trustEmail]
-    const all = chosen.some(Boolean) ? [asked, chosen] : asked
-    this.conditions = asked.flatMap((claims) => conditionsOf(claims))
+    const claimSettings = [emailClaim, groupsClaim, trustEmail]
+    const digestInput = claimSettings.some(Boolean) ? [ruleClaims, claimSettings] : ruleClaims
+    this.conditions = ruleClaims.flatMap((claims) => parseClaimConditions(claims))
     this.settings = settings
-    this.digest = hash('sha256', JSON.stringify(all), 'base64url')
+    this.digest = hash('sha256', JSON.stringify(digestInput), 'base64url')
   }
 
   /**
@@ -47,28 +47,33 @@ export class Demands {
    */
   readonly areMissingIn = (idToken: Claims): boolean => {
     const { nameClaim, emailClaim, groupsClaim } = this.settings
-    const caller = callerOf(idToken, this.settings)
-    const ofSettings = [nameClaim, emailClaim && 'email', groupsClaim && 'groups'].filter(Boolean)
-    const names = [...this.conditions.map(({ name }) => name), ...ofSettings]
-    const isBare = !PROFILE_CLAIMS.some((name) => name in idToken)
-    return isBare || names.some((name) => valuesOf(caller, name).length === 0)
+    const caller = callerFromClaims(idToken, this.settings)
+    const configuredClaims = [nameClaim, emailClaim && 'email', groupsClaim && 'groups'].filter(
+      Boolean,
+    )
+    const names = [...this.conditions.map(({ name }) => name), ...configuredClaims]
+    const lacksProfile = !PROFILE_CLAIMS.some((name) => name in idToken)
+    return lacksProfile || names.some((name) => getCallerValues(caller, name).length === 0)
   }
 
-  userOf({ idToken, userinfo }: ProvidedClaims): User {
+  toUser({ idToken, userinfo }: ProvidedClaims): User {
     const { conditions, settings } = this
-    const caller = callerOf({ ...userinfo, ...idToken }, settings)
+    const caller = callerFromClaims({ ...userinfo, ...idToken }, settings)
     // Evaluate each source separately, because a source can only verify its own email address.
-    const [ofToken, ofUserinfo] = [callerOf(idToken, settings), callerOf(userinfo, settings)]
-    const email = ofToken.email ?? ofUserinfo.email
+    const [tokenCaller, userinfoCaller] = [
+      callerFromClaims(idToken, settings),
+      callerFromClaims(userinfo, settings),
+    ]
+    const email = tokenCaller.email ?? userinfoCaller.email
     const claims = new Map<string, string[]>()
     for (const { name, accepts } of conditions) {
       const kept = claims.get(name) ?? []
       // One matching value is enough to satisfy a rule, however many the user has.
-      const value = kept.some(accepts) ? undefined : valuesOf(caller, name).find(accepts)
+      const value = kept.some(accepts) ? undefined : getCallerValues(caller, name).find(accepts)
       claims.set(name, value === undefined ? kept : [...kept, value])
     }
     const { issuer, name, groups = [], aliases = [] } = caller
-    const isNamed = (group: string): boolean =>
+    const isRequired = (group: string): boolean =>
       conditions.some((condition) => condition.name === 'groups' && condition.accepts(group))
     return {
       issuer,
@@ -77,13 +82,13 @@ export class Demands {
       email,
       // Revocations also match on `name` and `email`, so they need not be repeated here.
       aliases: aliases.filter((alias) => alias !== name && alias !== email),
-      groups: [groups, groups.filter(isNamed)].find(areFew) ?? claims.get('groups') ?? [],
+      groups: [groups, groups.filter(isRequired)].find(fitsInCookie) ?? claims.get('groups') ?? [],
       claims: Object.fromEntries([...claims].filter(([claim]) => !ALWAYS_KEPT.has(claim))),
       chosenFor: this.digest,
     }
   }
 }
 
-function areFew(groups: readonly string[]): boolean {
+function fitsInCookie(groups: readonly string[]): boolean {
   return Buffer.byteLength(JSON.stringify(groups)) <= GROUPS_BYTES_MAX
 }

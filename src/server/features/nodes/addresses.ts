@@ -1,6 +1,6 @@
 import { hasTls } from '../../../net/tls/settings.ts'
 import { operation } from '../../admin/api/operation.ts'
-import { flag, integer, object, optional, text, type ValueOf } from '../../admin/api/schema.ts'
+import { flag, integer, object, optional, text, type InferValue } from '../../admin/api/schema.ts'
 import { definePrimaryFeature } from '../feature.ts'
 
 const port = object('PortAddress', 'How to connect to a port.', {
@@ -10,17 +10,17 @@ const port = object('PortAddress', 'How to connect to a port.', {
   needs_token: flag('Whether the port requires a token.'),
 })
 
-const bothPorts = object('Addresses', 'The addresses that agents and clients connect to.', {
+const addressesSchema = object('Addresses', 'The addresses that agents and clients connect to.', {
   proxy: port,
   upstream: port,
   downloads: optional(flag('Whether the node serves Piko downloads at the `upstream` URL.')),
 })
 
-export type PortAddressDocument = ValueOf<typeof port>
-export type AddressesDocument = ValueOf<typeof bothPorts>
+export type PortAddressDocument = InferValue<typeof port>
+export type AddressesDocument = InferValue<typeof addressesSchema>
 
-interface Source {
-  readonly addressOf: (name: 'proxy' | 'upstream') => PortAddressDocument
+interface AddressProvider {
+  readonly getAddress: (name: 'proxy' | 'upstream') => PortAddressDocument
   readonly hasDownloads: () => boolean
 }
 
@@ -30,10 +30,10 @@ const getAddresses = operation({
   path: '/addresses',
   scope: 'read',
   summary: 'Returns the addresses that agents and clients connect to.',
-  response: bothPorts,
-  respond: ({ addressOf, hasDownloads }: Source) => ({
-    proxy: addressOf('proxy'),
-    upstream: addressOf('upstream'),
+  response: addressesSchema,
+  respond: ({ getAddress, hasDownloads }: AddressProvider) => ({
+    proxy: getAddress('proxy'),
+    upstream: getAddress('upstream'),
     downloads: hasDownloads(),
   }),
 })
@@ -44,15 +44,15 @@ const getAddresses = operation({
 export const addresses = definePrimaryFeature({
   operations: [getAddresses],
   build: (node, { configuration }) => ({
-    hasDownloads: () => configuration.inForce.downloads.enabled,
-    addressOf: (name) => {
-      const { inForce } = configuration
-      const { publicUrl } = inForce[name]
-      const dialled = inForce.upstream.shareProxyPort ? 'proxy' : name
-      const { tls } = inForce[dialled]
+    hasDownloads: () => configuration.effective.downloads.enabled,
+    getAddress: (name) => {
+      const { effective } = configuration
+      const { publicUrl } = effective[name]
+      const listeningPort = effective.upstream.shareProxyPort ? 'proxy' : name
+      const { tls } = effective[listeningPort]
       return {
         ...(publicUrl !== '' && { url: publicUrl }),
-        port: node[dialled].port,
+        port: node[listeningPort].port,
         tls: hasTls(tls),
         needs_token: !node.authentication[name].isOpen,
       }

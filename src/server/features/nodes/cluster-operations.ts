@@ -6,14 +6,14 @@ import {
   number,
   object,
   optional,
-  table,
+  dictionary,
   text,
   time,
-  word,
-  type ValueOf,
+  stringEnum,
+  type InferValue,
 } from '../../admin/api/schema.ts'
 
-const status = word(
+const status = stringEnum(
   'Only `active` nodes receive requests. A node that `left` was shut down; an `unreachable` ' +
     'node may recover.',
   ['active', 'unreachable', 'left'],
@@ -24,11 +24,17 @@ const nodeReport = object('NodeReport', "A node's self-reported status.", {
   commit: optional(text('The Git commit of the build, if known.')),
   node_version: text('The Node.js version.'),
   started_at: time('When the process started.'),
-  draining: flag('Whether the node is shutting down or being drained by an operator, so that its tunnels ' +
-    'move to other nodes.'),
+  draining: flag(
+    'Whether the node is shutting down or being drained by an operator, so that its tunnels ' +
+      'move to other nodes.',
+  ),
   tunnels: integer('The number of tunnels to this node that accept requests.'),
-  requests_in_flight: integer('The number of in-flight client requests and connections on this node.'),
-  streams_in_flight: integer("The number of in-flight requests and connections on this node's tunnels."),
+  requests_in_flight: integer(
+    'The number of in-flight client requests and connections on this node.',
+  ),
+  streams_in_flight: integer(
+    "The number of in-flight requests and connections on this node's tunnels.",
+  ),
   relayed_out: optional(
     integer('The number of requests and connections relayed to other nodes since startup.'),
   ),
@@ -42,7 +48,7 @@ const nodeReport = object('NodeReport', "A node's self-reported status.", {
   memory_bytes: integer('The resident set size (RSS) of the process.'),
   heap_bytes: integer('The heap memory in use.'),
   heap_limit_bytes: integer('The heap size limit. The process exits if it is reached.'),
-  sees: table('The status of each node known to this node, including itself.', status),
+  sees: dictionary('The status of each node known to this node, including itself.', status),
 })
 
 const node = object('Node', 'A cluster node.', {
@@ -72,16 +78,18 @@ const clusterSummary = object('Cluster', 'Summary statistics for the cluster.', 
   ),
   endpoints: integer('The number of distinct endpoints that have a tunnel.'),
   tunnels: integer('The total number of tunnels to active nodes.'),
-  requests_in_flight: integer('The total number of in-flight client requests and connections on all nodes that reported.'),
+  requests_in_flight: integer(
+    'The total number of in-flight client requests and connections on all nodes that reported.',
+  ),
   may_write: optional(flag('Whether the caller has write access. Absent before 0.4.0.')),
 })
 
-export type NodeReport = ValueOf<typeof nodeReport>
-export type NodeDocument = ValueOf<typeof node>
-export type ClusterDocument = ValueOf<typeof clusterSummary>
+export type NodeReport = InferValue<typeof nodeReport>
+export type NodeDocument = InferValue<typeof node>
+export type ClusterDocument = InferValue<typeof clusterSummary>
 
 /** Provides the cluster data for the admin API. */
-export interface ClusterSource {
+export interface ClusterInfoProvider {
   summary(): Promise<ClusterDocument>
   /** Returns all known nodes, starting with the local node. */
   nodes(): Promise<readonly NodeDocument[]>
@@ -96,7 +104,7 @@ const getCluster = operation({
   scope: 'read',
   summary: 'Returns summary statistics for the cluster.',
   response: clusterSummary,
-  respond: async (cluster: ClusterSource, { mayWrite }) => ({
+  respond: async (cluster: ClusterInfoProvider, { mayWrite }) => ({
     ...(await cluster.summary()),
     may_write: mayWrite,
   }),
@@ -110,11 +118,11 @@ const listNodes = operation({
   summary: 'Lists all nodes with their self-reported status.',
   description:
     'A node that does not respond within two seconds has `error` instead of `report`. Its ' +
-      "other fields come from the responding node's view of the cluster.",
+    "other fields come from the responding node's view of the cluster.",
   response: object('Nodes', 'The nodes known to the responding node, starting with itself.', {
     nodes: list('The nodes.', node),
   }),
-  respond: async (cluster: ClusterSource) => ({ nodes: await cluster.nodes() }),
+  respond: async (cluster: ClusterInfoProvider) => ({ nodes: await cluster.nodes() }),
 })
 
 const getNode = operation({
@@ -125,12 +133,12 @@ const getNode = operation({
   summary: 'Returns one node.',
   params: { id: text('A node ID, or `local` for the responding node.') },
   response: node,
-  respond: async (cluster: ClusterSource, { params }) =>
-    (await cluster.node(params.id)) ?? unknownNode(params.id),
+  respond: async (cluster: ClusterInfoProvider, { params }) =>
+    (await cluster.node(params.id)) ?? unknownNodeError(params.id),
 })
 
 /** Returns the 404 error for an unknown node ID. */
-export function unknownNode(id: string): ApiError {
+export function unknownNodeError(id: string): ApiError {
   return new ApiError(
     404,
     `no node ${JSON.stringify(id.slice(0, 100))}; GET /api/v1/nodes lists all`,

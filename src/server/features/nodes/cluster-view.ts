@@ -6,49 +6,49 @@ import type { ClusterNode } from '../../../cluster/node.ts'
 import { VERSION } from '../../../std/version.ts'
 import { defineCall, noBody, handler } from '../../rpc/call.ts'
 import { gather, reachableIds } from '../../rpc/gather.ts'
-import { statusWordOf } from '../../membership/cluster-status.ts'
+import { toApiStatus } from '../../membership/cluster-status.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import {
   type ClusterDocument,
   type NodeDocument,
   type NodeReport,
-  type ClusterSource,
+  type ClusterInfoProvider,
   CLUSTER_OPERATIONS,
 } from './cluster-operations.ts'
 
 const REPORT_CALL = defineCall({ name: 'node-report', parse: noBody, merge: mergeReports })
 
 /** Serves the cluster API by combining the local routing table with each node's own report. */
-class ClusterView implements ClusterSource {
+class ClusterView implements ClusterInfoProvider {
   readonly handlers = [handler(REPORT_CALL, () => this.report())]
   private readonly services: NodeServices
-  private readonly vitals = new NodeVitals()
+  private readonly processStats = new ProcessStats()
 
   constructor(services: NodeServices) {
     this.services = services
   }
 
   close(): void {
-    this.vitals.stop()
+    this.processStats.stop()
   }
 
   async nodes(): Promise<NodeDocument[]> {
     return Promise.all(
-      Array.from(this.services.table.nodes(), async (node) => this.documentOf(node)),
+      Array.from(this.services.table.nodes(), async (node) => this.buildNodeDocument(node)),
     )
   }
 
   async node(id: string): Promise<NodeDocument | undefined> {
     const { table } = this.services
     const node = id === 'local' ? table.localNode : table.node(id)
-    return node && this.documentOf(node)
+    return node && this.buildNodeDocument(node)
   }
 
   async summary(): Promise<ClusterDocument> {
     const { table } = this.services
     const nodes = await this.nodes()
     const active = nodes.filter(({ status }) => status === 'active')
-    const own = activeIds(this.sight())
+    const localActiveIds = formatActiveIds(this.getNodeStatuses())
     return {
       node_id: table.localNode.id,
       version: VERSION,
@@ -57,14 +57,16 @@ class ClusterView implements ClusterSource {
         unreachable: nodes.filter(({ status }) => status === 'unreachable').length,
         left: nodes.filter(({ status }) => status === 'left').length,
       },
-      agreeing_nodes: active.filter(({ report }) => report && activeIds(report) === own).length,
+      agreeing_nodes: active.filter(
+        ({ report }) => report && formatActiveIds(report) === localActiveIds,
+      ).length,
       endpoints: table.endpointCount,
       tunnels: sum(active, ({ tunnels }) => tunnels),
       requests_in_flight: sum(active, ({ report }) => report?.requests_in_flight ?? 0),
     }
   }
 
-  private async documentOf(node: ClusterNode): Promise<NodeDocument> {
+  private async buildNodeDocument(node: ClusterNode): Promise<NodeDocument> {
     const { table, calls } = this.services
     const { results, missing } = await gather(
       calls,
@@ -74,12 +76,12 @@ class ClusterView implements ClusterSource {
     )
     return {
       id: node.id,
-      status: statusWordOf(node),
+      status: toApiStatus(node),
       proxy_addr: node.proxyAddress,
       admin_addr: node.adminAddress,
       gossip_addr: node.gossipAddress,
       endpoints: node.endpoints.size,
-      tunnels: table.tunnelCountOf(node),
+      tunnels: table.countTunnels(node),
       report: results[0],
       error: missing[0]?.error,
     }
@@ -88,21 +90,21 @@ class ClusterView implements ClusterSource {
   private report(): NodeReport {
     const { table, upstream, proxy, router, relays } = this.services
     return {
-      ...this.vitals.read(),
+      ...this.processStats.read(),
       draining: table.localNode.isLeaving,
       tunnels: upstream.tunnels.stayingCount,
       requests_in_flight: proxy.requestCount,
       streams_in_flight: upstream.tunnels.streamCount,
       relayed_out: router.relayedCount,
       relayed_in: relays.receivedCount,
-      ...this.sight(),
+      ...this.getNodeStatuses(),
     }
   }
 
   /** Returns the status of every node known to the local node. */
-  private sight(): Pick<NodeReport, 'sees'> {
+  private getNodeStatuses(): Pick<NodeReport, 'sees'> {
     const { table } = this.services
-    const sees = Array.from(table.nodes(), (node) => [node.id, statusWordOf(node)] as const)
+    const sees = Array.from(table.nodes(), (node) => [node.id, toApiStatus(node)] as const)
     return { sees: Object.fromEntries(sees) }
   }
 }
@@ -113,7 +115,7 @@ export const cluster = defineFeature({
 })
 
 function mergeReports(reports: readonly NodeReport[]): NodeReport {
-  const total = (valueOf: (report: NodeReport) => number): number => sum(reports, valueOf)
+  const total = (getValue: (report: NodeReport) => number): number => sum(reports, getValue)
   return {
     ...(reports[0] as NodeReport),
     tunnels: total((report) => report.tunnels),
@@ -130,14 +132,14 @@ function mergeReports(reports: readonly NodeReport[]): NodeReport {
 }
 
 /** Returns the IDs of the nodes that a node sees as active, as a sorted string for comparison. */
-function activeIds({ sees }: Pick<NodeReport, 'sees'>): string {
+function formatActiveIds({ sees }: Pick<NodeReport, 'sees'>): string {
   const active = Object.keys(sees).filter((id) => sees[id] === 'active')
   return active.sort().join('\n')
 }
 
-function sum<Item>(items: Iterable<Item>, valueOf: (item: Item) => number): number {
+function sum<Item>(items: Iterable<Item>, getValue: (item: Item) => number): number {
   let total = 0
-  for (const item of items) total += valueOf(item)
+  for (const item of items) total += getValue(item)
   return total
 }
 
@@ -145,7 +147,7 @@ function sum<Item>(items: Iterable<Item>, valueOf: (item: Item) => number): numb
 const LOAD_WINDOW_MS = 5_000
 
 /** Reports the process's build, start time, event loop utilization and memory use. */
-class NodeVitals {
+class ProcessStats {
   private previous = performance.eventLoopUtilization()
   private last = this.previous
   readonly stop = SYSTEM_TIMERS.every(LOAD_WINDOW_MS, () => {

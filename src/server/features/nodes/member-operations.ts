@@ -1,9 +1,9 @@
 import { join } from 'node:path'
 import { SYSTEM_TIMERS } from '../../../net/loop/timers.ts'
 import { ApiError, operation } from '../../admin/api/operation.ts'
-import { flag, list, object, text, type ValueOf, word } from '../../admin/api/schema.ts'
-import type { Majority } from '../../records/majority.ts'
-import { absentOf } from '../../records/members.ts'
+import { flag, list, object, text, type InferValue, stringEnum } from '../../admin/api/schema.ts'
+import type { Consensus } from '../../records/consensus.ts'
+import { findAbsentMembers } from '../../records/members.ts'
 import { StateFile } from '../../records/state-file.ts'
 import { definePrimaryFeature, type NodeServices, type PrimaryServices } from '../feature.ts'
 import { MemberWatch } from './member-watch.ts'
@@ -13,22 +13,28 @@ const member = object('Member', 'A voting member: a node that counts towards the
   present: flag("Whether the member answered the responding node's poll just now."),
 })
 
-const membersDocument = object('Members', 'The voting members that reach consensus on operations that must happen only once.', {
-  decided_by: word('What arbitrates these operations. With `state_url` it is the database, and there are no ' +
-    'members.', [
-    'nodes',
-    'database',
-  ]),
-  has_majority: flag('Whether the responding node has a quorum, which it needs to enroll, approve and clear ' +
-    'agents.'),
-  members: list('The members, longest-serving first. The first member breaks ties.', member),
-})
+const membersDocument = object(
+  'Members',
+  'The voting members that reach consensus on operations that must happen only once.',
+  {
+    decided_by: stringEnum(
+      'What arbitrates these operations. With `state_url` it is the database, and there are no ' +
+        'members.',
+      ['nodes', 'database'],
+    ),
+    has_majority: flag(
+      'Whether the responding node has a quorum, which it needs to enroll, approve and clear ' +
+        'agents.',
+    ),
+    members: list('The members, longest-serving first. The first member breaks ties.', member),
+  },
+)
 
-export type MembersDocument = ValueOf<typeof membersDocument>
+export type MembersDocument = InferValue<typeof membersDocument>
 
-interface Source {
+interface MemberServices {
   /** Undefined if the cluster uses a database. */
-  readonly majority: Majority | undefined
+  readonly consensus: Consensus | undefined
   readonly hasJoined: () => boolean
 }
 
@@ -39,13 +45,13 @@ const listMembers = operation({
   scope: 'read',
   summary: 'Lists the voting members and reports whether the responding node has a quorum.',
   response: membersDocument,
-  respond: async ({ majority }: Source): Promise<MembersDocument> => {
-    if (majority === undefined) return { decided_by: 'database', has_majority: true, members: [] }
-    const { members, votes, hasMajority } = await majority.poll()
-    const absent = absentOf(members, votes)
+  respond: async ({ consensus }: MemberServices): Promise<MembersDocument> => {
+    if (consensus === undefined) return { decided_by: 'database', has_majority: true, members: [] }
+    const { members, votes, hasQuorum } = await consensus.poll()
+    const absent = findAbsentMembers(members, votes)
     return {
       decided_by: 'nodes',
-      has_majority: hasMajority,
+      has_majority: hasQuorum,
       members: members.map((id) => ({ id, present: !absent.includes(id) })),
     }
   },
@@ -56,30 +62,31 @@ const forgetMembers = operation({
   method: 'POST',
   path: '/members/forget',
   scope: 'write',
-  summary: 'Removes unresponsive members from the voter set. Use it when they are permanently gone.',
+  summary:
+    'Removes unresponsive members from the voter set. Use it when they are permanently gone.',
   description:
     'This also works without a quorum. If the removed nodes are still running elsewhere, ' +
-      'both sides can then enroll agents and may assign the same name twice. A removed node ' +
-      'becomes a member again when it returns.',
+    'both sides can then enroll agents and may assign the same name twice. A removed node ' +
+    'becomes a member again when it returns.',
   response: object('ForgottenMembers', 'The new voter set, made up of the nodes that responded.', {
     forgotten: list('The members that were removed.', text('A node ID.')),
     members: list('The current members.', text('A node ID.')),
   }),
-  respond: async ({ majority, hasJoined }: Source) => {
-    if (majority === undefined) return new ApiError(409, 'the database decides; no node counts')
+  respond: async ({ consensus, hasJoined }: MemberServices) => {
+    if (consensus === undefined) return new ApiError(409, 'the database decides; no node counts')
     if (!hasJoined()) return new ApiError(503, 'the node is starting or stopping; ask another one')
-    return { forgotten: await majority.forgetAbsent(), members: majority.members }
+    return { forgotten: await consensus.removeAbsentMembers(), members: consensus.members }
   },
 })
 
 function build(node: NodeServices, primary: PrimaryServices) {
   const { nodeId, calls, config, records } = node
-  const { majority } = records
-  if (majority === undefined) return { majority, hasJoined: () => true }
+  const { consensus } = records
+  if (consensus === undefined) return { consensus, hasJoined: () => true }
   const path = join(config.stateDir, 'members.json')
   const watch = new MemberWatch({
     nodeId,
-    majority,
+    consensus,
     calls,
     order: primary.order,
     file: config.stateDir === '' ? undefined : new StateFile(path, { hasChecksum: true }),
@@ -89,7 +96,7 @@ function build(node: NodeServices, primary: PrimaryServices) {
   })
   primary.problems.watch(() => watch.faults())
   return {
-    majority,
+    consensus,
     hasJoined: () => watch.isRunning,
     handlers: watch.handlers,
     load: async () => watch.load(),
@@ -99,7 +106,7 @@ function build(node: NodeServices, primary: PrimaryServices) {
   }
 }
 
-export const members = definePrimaryFeature<Source>({
+export const members = definePrimaryFeature<MemberServices>({
   operations: [listMembers, forgetMembers],
   build,
 })

@@ -5,12 +5,12 @@ import { type Calls, defineCall, handler, noBody } from '../../rpc/call.ts'
 import type { NodeOrder } from '../../rpc/node-order.ts'
 import type { Fault } from '../../problems/problem-list.ts'
 import {
-  type Majority,
-  type Poll,
-  needsReview,
-  votes,
-  whyMinority,
-} from '../../records/majority.ts'
+  type Consensus,
+  type PollResult,
+  needsReconcile,
+  supportsVoting,
+  describeNoQuorum,
+} from '../../records/consensus.ts'
 import type { VoterFile } from '../../records/voter.ts'
 
 const TICK_MS = 250
@@ -24,12 +24,12 @@ const RETRY_MS = 2_000
  */
 const PROBLEM_AFTER_MS = 20_000
 /** The timeout and the number of attempts for a stopping node to leave the voter set. */
-const LEAVE_MS = 5_000
-const LEAVE_TRIES = 3
-const REVIEW_TIMEOUT_MS = 10_000
+const LEAVE_TIMEOUT_MS = 5_000
+const LEAVE_ATTEMPTS = 3
+const RECONCILE_TIMEOUT_MS = 10_000
 
 /** Asks a node to reconcile the voter set (see `Consensus.reconcile`). */
-const REVIEW = defineCall<null, void>({
+const RECONCILE_CALL = defineCall<null, void>({
   name: 'majority.review',
   parse: noBody,
   needsSecret: true,
@@ -38,7 +38,7 @@ const REVIEW = defineCall<null, void>({
 
 interface MemberWatchOptions {
   readonly nodeId: string
-  readonly majority: Majority
+  readonly consensus: Consensus
   readonly calls: Calls
   readonly order: NodeOrder
   /** Undefined if there is no `state_dir`. */
@@ -56,26 +56,26 @@ interface MemberWatchOptions {
  * proposals.
  */
 export class MemberWatch {
-  readonly handlers = [handler(REVIEW, async () => this.options.majority.review())]
+  readonly handlers = [handler(RECONCILE_CALL, async () => this.options.consensus.reconcile())]
   private readonly options: MemberWatchOptions
   private cancelTimer: (() => void) | undefined
   private isChecking = false
   /** The reachable voters at the last check, and when it ran. */
-  private checked = { voters: '', atMs: 0 }
+  private lastCheck = { voters: '', atMs: 0 }
   private minoritySinceMs: number | undefined
 
   constructor(options: MemberWatchOptions) {
     this.options = options
-    options.majority.isInDoubt = options.isInDoubt
+    options.consensus.isInDoubt = options.isInDoubt
   }
 
   get isRunning(): boolean {
-    return this.cancelTimer !== undefined && !this.options.majority.isStopping
+    return this.cancelTimer !== undefined && !this.options.consensus.isStopping
   }
 
   async load(): Promise<void> {
-    const { majority, file } = this.options
-    if (file !== undefined) await majority.voter.load(file)
+    const { consensus, file } = this.options
+    if (file !== undefined) await consensus.voter.load(file)
   }
 
   /**
@@ -89,11 +89,11 @@ export class MemberWatch {
 
   /** Leaves the voter set. Resolves once this node has been removed or has given up. */
   async leave(): Promise<void> {
-    const { majority, timers } = this.options
-    majority.isStopping = true
+    const { consensus, timers } = this.options
+    consensus.isStopping = true
     if (this.cancelTimer === undefined) return
     this.cancelTimer()
-    await Promise.race([this.resign(), timers.wait(LEAVE_MS)])
+    await Promise.race([this.leaveVoterSet(), timers.wait(LEAVE_TIMEOUT_MS)])
   }
 
   close(): void {
@@ -105,63 +105,66 @@ export class MemberWatch {
    * or while an older release might be the coordinator.
    */
   faults(): readonly Fault[] {
-    const { majority, timers, file } = this.options
-    const { polled } = majority
-    const lastedMs = timers.nowMs() - (this.minoritySinceMs ?? Number.POSITIVE_INFINITY)
-    if (polled?.hasMajority !== false || lastedMs < PROBLEM_AFTER_MS) return []
-    if (file === undefined || majority.isStopping || !majority.others().every(votes)) return []
-    const text = `${whyMinority(polled)}, so it cannot enroll, approve or clear agents`
+    const { consensus, timers, file } = this.options
+    const { lastPoll } = consensus
+    const minorityDurationMs = timers.nowMs() - (this.minoritySinceMs ?? Number.POSITIVE_INFINITY)
+    if (lastPoll?.hasQuorum !== false || minorityDurationMs < PROBLEM_AFTER_MS) return []
+    if (file === undefined || consensus.isStopping || !consensus.getPeers().every(supportsVoting))
+      return []
+    const text = `${describeNoQuorum(lastPoll)}, so it cannot enroll, approve or clear agents`
     const remedy =
       'restore the absent nodes or the network path to them; if they are permanently gone, ' +
-        'run "piko admin forget-members"'
+      'run "piko admin forget-members"'
     return [{ code: 'minority', text, remedy }]
   }
 
   private tick(): void {
-    const { majority, timers } = this.options
-    const { polled } = majority
-    if (polled?.hasMajority === false) this.minoritySinceMs ??= timers.nowMs()
+    const { consensus, timers } = this.options
+    const { lastPoll } = consensus
+    if (lastPoll?.hasQuorum === false) this.minoritySinceMs ??= timers.nowMs()
     else this.minoritySinceMs = undefined
-    const voters = majority.voters()
-    const isCalm =
-      polled?.hasMajority === true &&
-      polled.votes.length === voters.length &&
-      !needsReview(polled) &&
-      (majority.voter.saved.accepted?.records.length ?? 0) === 0
-    const isDue = !isCalm && timers.nowMs() - this.checked.atMs >= RETRY_MS
-    if (!this.isChecking && (isDue || voters.join() !== this.checked.voters)) void this.check()
+    const voters = consensus.voters()
+    const isStable =
+      lastPoll?.hasQuorum === true &&
+      lastPoll.votes.length === voters.length &&
+      !needsReconcile(lastPoll) &&
+      (consensus.voter.persistedState.accepted?.records.length ?? 0) === 0
+    const isDue = !isStable && timers.nowMs() - this.lastCheck.atMs >= RETRY_MS
+    if (!this.isChecking && (isDue || voters.join() !== this.lastCheck.voters)) void this.check()
   }
 
   /**
    * Also retries a poll with missing responses, because the end of the shutdown grace period aborts
    * in-flight RPCs.
    */
-  private async resign(): Promise<void> {
-    for (let tries = 0; tries < LEAVE_TRIES; tries++) {
+  private async leaveVoterSet(): Promise<void> {
+    for (let attempt = 0; attempt < LEAVE_ATTEMPTS; attempt++) {
       const poll = await this.check()
-      const lacksAnswers = poll.votes.length < this.options.majority.voters().length
-      if (poll.hasMajority ? !needsReview(poll) : !lacksAnswers) return
+      const hasMissingVotes = poll.votes.length < this.options.consensus.voters().length
+      if (poll.hasQuorum ? !needsReconcile(poll) : !hasMissingVotes) return
     }
   }
 
   /** Polls the voters and has the voter set reconciled if needed. Never rejects. */
-  private async check(): Promise<Poll> {
-    const { nodeId, majority, calls, order, timers, logger } = this.options
-    const voters = majority.voters().join()
+  private async check(): Promise<PollResult> {
+    const { nodeId, consensus, calls, order, timers, logger } = this.options
+    const voters = consensus.voters().join()
     this.isChecking = true
-    let poll = await majority.poll()
+    let poll = await consensus.poll()
     const serving = poll.votes.flatMap((vote) => (vote.phase === 'serving' ? vote.nodeId : []))
     const leader = [order.firstWith('votes'), ...serving.sort()].find((id) => serving.includes(id))
-    if (leader !== undefined && needsReview(poll)) {
-      const review =
-        leader === nodeId ? majority.review() : calls.call(leader, REVIEW, null, REVIEW_TIMEOUT_MS)
-      await review.catch((error: unknown) => {
+    if (leader !== undefined && needsReconcile(poll)) {
+      const reconciliation =
+        leader === nodeId
+          ? consensus.reconcile()
+          : calls.call(leader, RECONCILE_CALL, null, RECONCILE_TIMEOUT_MS)
+      await reconciliation.catch((error: unknown) => {
         logger.debug('members not reviewed', { 'node-id': leader, reason: describeError(error) })
       })
-      poll = await majority.poll()
+      poll = await consensus.poll()
     }
     this.isChecking = false
-    this.checked = { voters, atMs: timers.nowMs() }
+    this.lastCheck = { voters, atMs: timers.nowMs() }
     return poll
   }
 }

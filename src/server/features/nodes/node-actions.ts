@@ -1,33 +1,40 @@
 import { upstreamsToShed } from '../../../cluster/rebalance.ts'
 import { noBody, defineCall, handler, type Call } from '../../rpc/call.ts'
-import { stayingPeers } from '../../tunnels/rebalancer.ts'
+import { getStayingPeers } from '../../tunnels/rebalancer.ts'
 import { type NodeServices, type PrimaryServices, definePrimaryFeature } from '../feature.ts'
-import { unknownNode } from './cluster-operations.ts'
+import { unknownNodeError } from './cluster-operations.ts'
 import { operation, type ApiError } from '../../admin/api/operation.ts'
-import { flag, integer, object, text, type ValueOf } from '../../admin/api/schema.ts'
+import { flag, integer, object, text, type InferValue } from '../../admin/api/schema.ts'
 
 const drain = object('Drain', 'The drain status of a node.', {
   id: text('The node ID.'),
-  draining: flag('Whether the node is draining: it reports not ready, accepts no new tunnels, and moves ' +
-    'its tunnels to other nodes.'),
+  draining: flag(
+    'Whether the node is draining: it reports not ready, accepts no new tunnels, and moves ' +
+      'its tunnels to other nodes.',
+  ),
   tunnels: integer('The number of tunnels still connected to the node.'),
 })
 
 const rebalance = object('Rebalance', 'The result of moving tunnels to less loaded nodes.', {
   id: text('The node ID.'),
-  moving: integer('The number of tunnels asked to reconnect, which is the excess over the cluster average.'),
+  moving: integer(
+    'The number of tunnels asked to reconnect, which is the excess over the cluster average.',
+  ),
 })
 
-export type DrainDocument = ValueOf<typeof drain>
-export type RebalanceDocument = ValueOf<typeof rebalance>
+export type DrainDocument = InferValue<typeof drain>
+export type RebalanceDocument = InferValue<typeof rebalance>
 
-const ACTION = { parse: noBody, needsSecret: true, merge: 'primary' } as const
-const DRAIN_CALL = defineCall<null, DrainDocument>({ name: 'drain-node', ...ACTION })
-const UNDO_CALL = defineCall<null, DrainDocument>({ name: 'undo-drain', ...ACTION })
-const REBALANCE_CALL = defineCall<null, RebalanceDocument>({ name: 'rebalance-node', ...ACTION })
+const ACTION_CALL_OPTIONS = { parse: noBody, needsSecret: true, merge: 'primary' } as const
+const DRAIN_CALL = defineCall<null, DrainDocument>({ name: 'drain-node', ...ACTION_CALL_OPTIONS })
+const UNDO_CALL = defineCall<null, DrainDocument>({ name: 'undo-drain', ...ACTION_CALL_OPTIONS })
+const REBALANCE_CALL = defineCall<null, RebalanceDocument>({
+  name: 'rebalance-node',
+  ...ACTION_CALL_OPTIONS,
+})
 
 /** A rebalance configuration that sheds the entire excess over the average at once. */
-const TO_THE_AVERAGE = { threshold: Number.EPSILON, shedRate: 1, minConns: 0 }
+const SHED_TO_AVERAGE = { threshold: Number.EPSILON, shedRate: 1, minConns: 0 }
 
 /**
  * Drains, undrains and rebalances a running node. Clients are served throughout:
@@ -41,9 +48,9 @@ const TO_THE_AVERAGE = { threshold: Number.EPSILON, shedRate: 1, minConns: 0 }
  */
 class NodeActions {
   readonly handlers = [
-    handler(DRAIN_CALL, () => this.unlessStopping().drain()),
-    handler(UNDO_CALL, () => this.unlessStopping().undo()),
-    handler(REBALANCE_CALL, () => this.unlessStopping().rebalance()),
+    handler(DRAIN_CALL, () => this.requireRunning().drain()),
+    handler(UNDO_CALL, () => this.requireRunning().undo()),
+    handler(REBALANCE_CALL, () => this.requireRunning().rebalance()),
   ]
   private readonly node: NodeServices
   private readonly primary: PrimaryServices
@@ -57,49 +64,49 @@ class NodeActions {
   }
 
   /** Forwards an admin action to the target node over RPC. */
-  async ask<Result>(id: string, call: Call<null, Result>): Promise<Result | ApiError> {
+  async forward<Result>(id: string, call: Call<null, Result>): Promise<Result | ApiError> {
     const { table, calls } = this.node
     const node = id === 'local' ? table.localNode : table.node(id)
-    return node === undefined ? unknownNode(id) : calls.call(node.id, call, null)
+    return node === undefined ? unknownNodeError(id) : calls.call(node.id, call, null)
   }
 
   leave(): void {
     this.isStopping = true
   }
 
-  private unlessStopping(): this {
+  private requireRunning(): this {
     if (this.isStopping) throw new Error('the node is stopping')
     return this
   }
 
   private drain(): DrainDocument {
     const { table, logger } = this.node
-    if (stayingPeers(table).length === 0) throw new Error('no other node can take its tunnels')
-    if (this.undoDrain !== undefined) return this.state()
-    const about = { tunnels: this.primary.tunnels.stayingCount }
-    logger.child('upstream').info('draining on request of an operator', about)
+    if (getStayingPeers(table).length === 0) throw new Error('no other node can take its tunnels')
+    if (this.undoDrain !== undefined) return this.getDrainStatus()
+    const logFields = { tunnels: this.primary.tunnels.stayingCount }
+    logger.child('upstream').info('draining on request of an operator', logFields)
     this.undoDrain = this.primary.drain()
-    return this.state()
+    return this.getDrainStatus()
   }
 
   private undo(): DrainDocument {
-    if (this.undoDrain === undefined) return this.state()
+    if (this.undoDrain === undefined) return this.getDrainStatus()
     this.node.logger.child('upstream').info('serving again on request of an operator')
     this.undoDrain()
     this.undoDrain = undefined
-    return this.state()
+    return this.getDrainStatus()
   }
 
   private rebalance(): RebalanceDocument {
     const { nodeId, table } = this.node
     const { tunnels } = this.primary
-    const others = stayingPeers(table).map(({ count }) => count)
-    const moving = upstreamsToShed(tunnels.stayingCount, others, TO_THE_AVERAGE)
+    const others = getStayingPeers(table).map(({ count }) => count)
+    const moving = upstreamsToShed(tunnels.stayingCount, others, SHED_TO_AVERAGE)
     tunnels.redial({ reason: 'node-has-too-many', count: moving })
     return { id: nodeId, moving }
   }
 
-  private state(): DrainDocument {
+  private getDrainStatus(): DrainDocument {
     const draining = this.undoDrain !== undefined
     return { id: this.node.nodeId, draining, tunnels: this.primary.tunnels.count }
   }
@@ -115,11 +122,11 @@ const drainNode = operation({
   summary: 'Drains a node before maintenance.',
   description:
     'The node keeps serving clients but reports that it is not ready, so load balancers ' +
-      'choose other nodes, and its tunnels move to other nodes. No requests fail. The drain ' +
-      'lasts until it is undone or the node restarts.',
+    'choose other nodes, and its tunnels move to other nodes. No requests fail. The drain ' +
+    'lasts until it is undone or the node restarts.',
   params,
   response: drain,
-  respond: async (actions: NodeActions, { params: { id } }) => actions.ask(id, DRAIN_CALL),
+  respond: async (actions: NodeActions, { params: { id } }) => actions.forward(id, DRAIN_CALL),
 })
 
 const undoDrain = operation({
@@ -130,7 +137,7 @@ const undoDrain = operation({
   summary: 'Returns a drained node to service.',
   params,
   response: drain,
-  respond: async (actions: NodeActions, { params: { id } }) => actions.ask(id, UNDO_CALL),
+  respond: async (actions: NodeActions, { params: { id } }) => actions.forward(id, UNDO_CALL),
 })
 
 const rebalanceNode = operation({
@@ -141,7 +148,7 @@ const rebalanceNode = operation({
   summary: "Moves a node's tunnels in excess of the cluster average to other nodes.",
   params,
   response: rebalance,
-  respond: async (actions: NodeActions, { params: { id } }) => actions.ask(id, REBALANCE_CALL),
+  respond: async (actions: NodeActions, { params: { id } }) => actions.forward(id, REBALANCE_CALL),
 })
 
 export const nodeActions = definePrimaryFeature({

@@ -1,28 +1,28 @@
-import { TOKEN_FIELD } from '../../../protocol/header-fields.ts'
+import { TOKEN_HEADER } from '../../../protocol/piko-headers.ts'
 import { DENIALS, type Denied } from '../../../auth/denial.ts'
 import type { CallerSettings } from '../../../auth/caller-settings.ts'
 import { type Claims, claimValues } from '../../../auth/claims.ts'
-import { type Grant, type GrantContext, namesOf } from '../../../auth/grant.ts'
+import { type Grant, type GrantContext, readTokenIdentity } from '../../../auth/grant.ts'
 import { type ProviderVerifier, UNKNOWN_ISSUER } from '../../../auth/issuer-verifiers.ts'
-import { whenKnown } from '../../../auth/port-gate.ts'
-import { fieldValue, withoutField } from '../../../http/fields.ts'
+import { whenResolved } from '../../../auth/port-gate.ts'
+import { headerValue, withoutHeader } from '../../../http/headers.ts'
 import { type LocalReply, requestError } from '../../../net/http/local-reply.ts'
 import { ClientTlsFiles } from '../../../net/tls/client-tls-files.ts'
 import type { EdgeRequest } from '../../edge/edge-request.ts'
 import type { AccessMethod, Proof } from '../../access/access-method.ts'
 import type { Verdict, AccessRequest } from '../../access/access-request.ts'
-import { type Caller, callerOf } from '../../access/caller.ts'
+import { type Caller, callerFromClaims } from '../../access/caller.ts'
 import type { AccessRule } from '../../access/rules/settings.ts'
-import { isBelow, readPath, segmentsOf } from '../../../http/request-path.ts'
-import { chooseRules } from '../../access/rules/rule-choice.ts'
-import { choosePath } from '../../hosts/host-paths.ts'
+import { matchPathPrefix, parseRequestPath, splitPath } from '../../../http/request-path.ts'
+import { selectRules } from '../../access/rules/rule-selection.ts'
+import { matchHostPath } from '../../hosts/host-paths.ts'
 import { defineFeature, type NodeServices } from '../feature.ts'
 import {
-  describedTarget,
-  forAnyOrigin,
+  parseMetadataTarget,
+  withCorsHeaders,
   PREFLIGHT_REPLY,
   ProtectedResource,
-  comparable,
+  normalizeAudience,
 } from './protected-resource.ts'
 
 /** A bearer token (RFC 6750 §2.1). The scheme is case-insensitive (RFC 9110 §11.1). */
@@ -52,73 +52,95 @@ class OAuthMethod implements AccessMethod {
     this.issuer = issuer
     this.tls = new ClientTlsFiles(tls, 'proxy: login: tls', node.logger.child('auth'))
     const prepare = (): void => {
-      if (node.accessRules.all.some(({ allow }) => allow.includes('oauth'))) this.tokens()
+      if (node.accessRules.all.some(({ allow }) => allow.includes('oauth'))) this.getVerifier()
     }
     node.accessRules.watch(prepare)
     prepare()
   }
 
-  identify(asked: AccessRequest, rule: AccessRule): Proof | Verdict | Promise<Proof | Verdict> {
-    const token = bearerOf(asked.request)
+  identify(
+    accessRequest: AccessRequest,
+    rule: AccessRule,
+  ): Proof | Verdict | Promise<Proof | Verdict> {
+    const token = getBearerToken(accessRequest.request)
     if (token === undefined) return undefined
-    return whenKnown(this.tokens().verify(token, asked.clientAddress), (verdict) => {
-      if (!('refused' in verdict)) return this.admit(verdict as AccessToken, asked, rule)
-      const mayBeOfPort = verdict.failed?.claim === UNKNOWN_ISSUER && rule.allow.includes('token')
-      return mayBeOfPort ? undefined : this.refuse(verdict, this.resourceOf(asked, rule))
-    })
+    return whenResolved(
+      this.getVerifier().verify(token, accessRequest.clientAddress),
+      (verdict) => {
+        if (!('refused' in verdict)) return this.admit(verdict as AccessToken, accessRequest, rule)
+        const mayBePortToken =
+          verdict.failed?.claim === UNKNOWN_ISSUER && rule.allow.includes('token')
+        return mayBePortToken
+          ? undefined
+          : this.refuse(verdict, this.getResource(accessRequest, rule))
+      },
+    )
   }
 
-  challenge(asked: AccessRequest, rule: AccessRule): LocalReply {
+  challenge(accessRequest: AccessRequest, rule: AccessRule): LocalReply {
     // Answer CORS preflights, or a web page would never see the 401. This is safe as long as every
     // caller needs a token.
-    const needsToken = rule.allow.every((way) => way === 'oauth' || way === 'token')
-    if (needsToken && isPreflight(asked.request)) return PREFLIGHT_REPLY
-    const isHopeless = this.originOf(asked) === undefined && rule.audiences.length === 0
-    const refusal = isHopeless ? requestError(401, NO_ORIGIN) : NO_TOKEN
+    const needsToken = rule.allow.every((method) => method === 'oauth' || method === 'token')
+    if (needsToken && isPreflight(accessRequest.request)) return PREFLIGHT_REPLY
+    const hasNoValidAudience =
+      this.getOrigin(accessRequest) === undefined && rule.audiences.length === 0
+    const refusal = hasNoValidAudience ? requestError(401, NO_ORIGIN) : NO_TOKEN
     // RFC 6750 §3.1: any token that gets here is revoked or from another issuer.
-    const error = bearerOf(asked.request) === undefined ? undefined : 'invalid_token'
-    return this.resourceOf(asked, rule).challenge(refusal, error)
+    const error = getBearerToken(accessRequest.request) === undefined ? undefined : 'invalid_token'
+    return this.getResource(accessRequest, rule).challenge(refusal, error)
   }
 
   /**
    * RFC 6750 §3 requires a challenge. It carries no error code, or clients would request more
    * scopes.
    */
-  denial(asked: AccessRequest, _caller: Caller, rule: AccessRule): LocalReply {
-    return this.resourceOf(asked, rule).challenge(NO_CLAIMS)
+  denial(accessRequest: AccessRequest, _caller: Caller, rule: AccessRule): LocalReply {
+    return this.getResource(accessRequest, rule).challenge(NO_CLAIMS)
   }
 
-  ownPath(asked: AccessRequest, rules: readonly AccessRule[]): Verdict {
-    const { request, mount } = asked
-    const target = describedTarget(request.target)
+  serveInternalPath(accessRequest: AccessRequest, rules: readonly AccessRule[]): Verdict {
+    const { request, mount } = accessRequest
+    const target = parseMetadataTarget(request.target)
     if (target === undefined) return undefined
-    const read = readPath(describedTarget(mount?.target ?? request.target) ?? '')
-    const rule = rules.find((each) => isBelow(read, segmentsOf(each.path)) === 'yes')
+    const parsedPath = parseRequestPath(parseMetadataTarget(mount?.target ?? request.target) ?? '')
+    const rule = rules.find(
+      (candidate) => matchPathPrefix(parsedPath, splitPath(candidate.path)) === 'yes',
+    )
     if (rule?.allow.includes('oauth') !== true) return undefined
     if (isPreflight(request)) return PREFLIGHT_REPLY
     if (request.method !== 'GET' && request.method !== 'HEAD') {
-      return { ...requestError(405, 'method not allowed'), fields: { Allow: 'GET, HEAD' } }
+      return { ...requestError(405, 'method not allowed'), headers: { Allow: 'GET, HEAD' } }
     }
-    const origin = this.originOf(asked)
+    const origin = this.getOrigin(accessRequest)
     const resource = new ProtectedResource(origin, { method: 'GET', target }, rule, mount)
-    return resource.metadata(this.tokens().issuer) ?? forAnyOrigin(requestError(404, NO_ORIGIN))
+    return (
+      resource.metadata(this.getVerifier().issuer) ?? withCorsHeaders(requestError(404, NO_ORIGIN))
+    )
   }
 
-  private admit(token: AccessToken, asked: AccessRequest, rule: AccessRule): Proof | Verdict {
-    const resource = this.resourceOf(asked, rule)
-    const isFor = (asking: ProtectedResource): boolean =>
-      asking.accepts(token.audiences, (target) => this.ruleOf(asked, target))
-    if (!isFor(resource)) {
+  private admit(
+    token: AccessToken,
+    accessRequest: AccessRequest,
+    rule: AccessRule,
+  ): Proof | Verdict {
+    const resource = this.getResource(accessRequest, rule)
+    const isAudienceAccepted = (candidateResource: ProtectedResource): boolean =>
+      candidateResource.accepts(token.audiences, (target) => this.findRule(accessRequest, target))
+    if (!isAudienceAccepted(resource)) {
       const { audiences: found, subject } = token
       const failed = { claim: 'aud', found, expected: resource.audiences(), subject }
       return this.refuse({ refused: 'invalid-token', failed }, resource)
     }
     if (!hasScopes(token, rule)) return resource.challenge(NO_SCOPE, 'insufficient_scope')
     return {
-      way: this.name,
+      method: this.name,
       caller: token.caller,
-      fields: withoutField(withoutField(asked.request.fields, 'authorization'), TOKEN_FIELD),
-      fits: (other) => isFor(this.resourceOf(asked, other)) && hasScopes(token, other),
+      headers: withoutHeader(
+        withoutHeader(accessRequest.request.headers, 'authorization'),
+        TOKEN_HEADER,
+      ),
+      satisfies: (other) =>
+        isAudienceAccepted(this.getResource(accessRequest, other)) && hasScopes(token, other),
     }
   }
 
@@ -126,31 +148,39 @@ class OAuthMethod implements AccessMethod {
     const { refused } = this.node.authentication.proxy.refuse(denied)
     const reply = DENIALS[refused]
     if (reply.status === 401) return resource.challenge(reply, 'invalid_token')
-    return forAnyOrigin(refused === 'busy' ? reply : { ...reply, error: NO_KEYS })
+    return withCorsHeaders(refused === 'busy' ? reply : { ...reply, error: NO_KEYS })
   }
 
-  private resourceOf(asked: AccessRequest, rule: AccessRule): ProtectedResource {
-    return new ProtectedResource(this.originOf(asked), asked.request, rule, asked.mount)
+  private getResource(accessRequest: AccessRequest, rule: AccessRule): ProtectedResource {
+    return new ProtectedResource(
+      this.getOrigin(accessRequest),
+      accessRequest.request,
+      rule,
+      accessRequest.mount,
+    )
   }
 
-  private ruleOf({ request, routeKey, mount }: AccessRequest, url: string): AccessRule | undefined {
+  private findRule(
+    { request, routeKey, mount }: AccessRequest,
+    url: string,
+  ): AccessRule | undefined {
     const { hosts, accessRules } = this.node
     let target = url
     if (mount !== undefined) {
-      const chosen = choosePath(hosts.findConfigured(request.host)?.paths ?? [], url)
-      if (!('mount' in chosen) || chosen.mount.prefix !== mount.prefix) return undefined
-      target = chosen.mount.target
+      const pathMatch = matchHostPath(hosts.findConfigured(request.host)?.paths ?? [], url)
+      if (!('mount' in pathMatch) || pathMatch.mount.prefix !== mount.prefix) return undefined
+      target = pathMatch.mount.target
     }
-    return chooseRules(accessRules.of(routeKey), { target, isTcp: false, fields: [] }).rules[0]
+    return selectRules(accessRules.get(routeKey), { target, isTcp: false, headers: [] }).rules[0]
   }
 
-  private originOf({ request, routeKey, mount }: AccessRequest): string | undefined {
-    return this.node.publicOrigins.of(request.host, routeKey, mount)
+  private getOrigin({ request, routeKey, mount }: AccessRequest): string | undefined {
+    return this.node.publicOrigins.getOrigin(request.host, routeKey, mount)
   }
 
-  private tokens(): ProviderVerifier {
+  private getVerifier(): ProviderVerifier {
     const { issuer, tls, node } = this
-    this.verifier ??= node.authentication.providerVerifier({ issuer, tls }, (...token) =>
+    this.verifier ??= node.authentication.createProviderVerifier({ issuer, tls }, (...token) =>
       readAccessToken(node.config.proxy.login, ...token),
     )
     return this.verifier
@@ -161,12 +191,12 @@ function hasScopes({ scopes }: AccessToken, rule: AccessRule): boolean {
   return rule.scopes.every((scope) => scopes.includes(scope))
 }
 
-function bearerOf({ fields }: EdgeRequest): string | undefined {
-  return BEARER.exec(fieldValue(fields, 'authorization') ?? '')?.[1]
+function getBearerToken({ headers }: EdgeRequest): string | undefined {
+  return BEARER.exec(headerValue(headers, 'authorization') ?? '')?.[1]
 }
 
-function isPreflight({ method, fields }: EdgeRequest): boolean {
-  return method === 'OPTIONS' && fieldValue(fields, 'access-control-request-method') !== undefined
+function isPreflight({ method, headers }: EdgeRequest): boolean {
+  return method === 'OPTIONS' && headerValue(headers, 'access-control-request-method') !== undefined
 }
 
 export const oauth = defineFeature({
@@ -185,7 +215,7 @@ interface AccessToken extends Grant {
   readonly scopes: readonly string[]
 }
 
-const NOTHING = { listen: [], connect: [], hosts: [], admin: undefined, tenantId: undefined }
+const NO_PERMISSIONS = { listen: [], connect: [], hosts: [], admin: undefined, tenantId: undefined }
 
 /** Validates the claims of a provider token whose signature has been verified (RFC 9068 §2.2). */
 function readAccessToken(
@@ -194,7 +224,7 @@ function readAccessToken(
   context: GrantContext,
   header: Claims,
 ): AccessToken | Denied {
-  const names = namesOf(claims, context)
+  const names = readTokenIdentity(claims, context)
   const { subject } = names
   const denied = (claim: string, found: unknown, expected: string): Denied => ({
     refused: 'invalid-token',
@@ -208,9 +238,9 @@ function readAccessToken(
   if (subject === undefined || subject === '') return denied('sub', claims['sub'], 'a name')
   return {
     ...names,
-    ...NOTHING,
-    caller: callerOf(claims, settings),
-    audiences: claimValues(claims, 'aud').map(comparable),
+    ...NO_PERMISSIONS,
+    caller: callerFromClaims(claims, settings),
+    audiences: claimValues(claims, 'aud').map(normalizeAudience),
     scopes: claimValues(claims, 'scope' in claims ? 'scope' : 'scp').flatMap((scopes) =>
       scopes.split(' '),
     ),
@@ -228,6 +258,6 @@ function isAccessToken(claims: Claims, { typ = 'jwt' }: Claims): boolean {
   // Keycloak and Cognito put the token type in a claim.
   const { typ: kind = 'Bearer', token_use: use = 'access' } = claims
   const has = (claim: string): boolean => claim in claims
-  const isOther = kind !== 'Bearer' || use !== 'access' || ['at_hash', 'c_hash'].some(has)
-  return type === 'jwt' && !isOther && ['scope', 'scp'].some(has)
+  const isOtherTokenType = kind !== 'Bearer' || use !== 'access' || ['at_hash', 'c_hash'].some(has)
+  return type === 'jwt' && !isOtherTokenType && ['scope', 'scp'].some(has)
 }

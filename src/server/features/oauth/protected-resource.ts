@@ -5,13 +5,13 @@ import { type Mount, RESOURCE_METADATA } from '../../hosts/host-paths.ts'
 import type { AccessRule } from '../../access/rules/settings.ts'
 
 /** The session query parameter of MCP's SSE transport, in the spellings that the SDKs use. */
-const SESSION = /^session_?id$/i
+const SESSION_PARAMETER = /^session_?id$/i
 
 /**
  * The paths at which servers accept messages for the stream `/a/sse`: `/a/messages`,
  * `/a/sse/message`.
  */
-const MESSAGES = /(?:\/sse)?\/messages?\/?$/
+const MESSAGE_PATH = /(?:\/sse)?\/messages?\/?$/
 
 /** Lets browser clients on any origin read these replies. They contain nothing private. */
 const ANY_ORIGIN = { 'Access-Control-Allow-Origin': '*' }
@@ -54,33 +54,41 @@ export class ProtectedResource {
     rule: AccessRule,
     { prefix = '', isStripped = false }: Partial<Mount> = {},
   ) {
-    const quotable = target.replaceAll(/[^!#-[\]-~]/g, escaped)
+    const quotable = target.replaceAll(/[^!#-[\]-~]/g, percentEncode)
     const path = withoutQuery(quotable)
     this.origin = origin
     this.method = method
     this.path = path === '/' || path === '*' ? '' : path
-    this.query = queryOf(quotable)
+    this.query = getQueryString(quotable)
     this.rule = rule
-    const longer = rule.path.length > prefix.length ? rule.path : prefix
-    this.rulePath = isStripped ? prefix + rule.path : longer
+    const longerPath = rule.path.length > prefix.length ? rule.path : prefix
+    this.rulePath = isStripped ? prefix + rule.path : longerPath
   }
 
   /**
    * Whether a token with these normalized audiences is valid for this resource. `findRule` returns
    * the first rule for another target, provided that it routes to the same endpoint.
    */
-  accepts(found: readonly string[], ruleOf: (target: string) => AccessRule | undefined): boolean {
+  accepts(
+    tokenAudiences: readonly string[],
+    findRule: (target: string) => AccessRule | undefined,
+  ): boolean {
     const { origin, path, query } = this
-    if (this.audiences().some((audience) => found.includes(audience))) return true
+    if (this.audiences().some((audience) => tokenAudiences.includes(audience))) return true
     if (origin === undefined) return false
     // A query string may select a tenant (RFC 8707 §2), so a token issued for one query is not
     // valid for another.
-    if (found.includes(comparable(origin + path + query))) return true
-    if (!this.isMessage() || !MESSAGES.test(path)) return false
-    const target = path.replace(MESSAGES, '/sse')
-    const stream = comparable(origin + target)
-    if (!found.some((each) => withoutQuery(each) === stream && this.fitsQueryOf(each))) return false
-    return ruleOf(target) === this.rule
+    if (tokenAudiences.includes(normalizeAudience(origin + path + query))) return true
+    if (!this.isMessage() || !MESSAGE_PATH.test(path)) return false
+    const target = path.replace(MESSAGE_PATH, '/sse')
+    const stream = normalizeAudience(origin + target)
+    if (
+      !tokenAudiences.some(
+        (audience) => withoutQuery(audience) === stream && this.matchesStreamQuery(audience),
+      )
+    )
+      return false
+    return findRule(target) === this.rule
   }
 
   /**
@@ -90,8 +98,8 @@ export class ProtectedResource {
    */
   audiences(): string[] {
     const { origin, path, rule } = this
-    const own = origin === undefined ? [] : [origin + path, origin + this.rulePath]
-    return [...own, ...rule.audiences].map(comparable)
+    const resourceUrls = origin === undefined ? [] : [origin + path, origin + this.rulePath]
+    return [...resourceUrls, ...rule.audiences].map(normalizeAudience)
   }
 
   /**
@@ -106,12 +114,12 @@ export class ProtectedResource {
       bearer_methods_supported: ['header'],
       ...(rule.scopes.length > 0 && { scopes_supported: rule.scopes }),
     }
-    const fields = {
+    const headers = {
       ...ANY_ORIGIN,
       'Content-Type': 'application/json',
       'Cache-Control': 'no-cache',
     }
-    return localReply(200, fields, JSON.stringify(document))
+    return localReply(200, headers, JSON.stringify(document))
   }
 
   /**
@@ -134,37 +142,37 @@ export class ProtectedResource {
       .join(', ')
     // A challenge needs at least one parameter.
     const challenge = `Bearer ${parameters || 'realm="piko"'}`
-    const fields = { ...refusal.fields, 'WWW-Authenticate': challenge }
-    return forAnyOrigin({ ...refusal, fields })
+    const headers = { ...refusal.headers, 'WWW-Authenticate': challenge }
+    return withCorsHeaders({ ...refusal, headers })
   }
 
   private isMessage(): boolean {
     if (this.method !== 'POST') return false
-    return [...new URLSearchParams(this.query).keys()].some((name) => SESSION.test(name))
+    return [...new URLSearchParams(this.query).keys()].some((name) => SESSION_PARAMETER.test(name))
   }
 
   /**
    * Whether this message's query is compatible with the stream's. Servers either drop the stream's
    * query from the message URL or repeat it there.
    */
-  private fitsQueryOf(stream: string): boolean {
-    const granted = new URLSearchParams(queryOf(stream))
+  private matchesStreamQuery(stream: string): boolean {
+    const granted = new URLSearchParams(getQueryString(stream))
     const isGranted = ([name, value]: [string, string]): boolean =>
-      SESSION.test(name) || granted.getAll(name).includes(value)
+      SESSION_PARAMETER.test(name) || granted.getAll(name).includes(value)
     return granted.size === 0 || [...new URLSearchParams(this.query)].every(isGranted)
   }
 }
 
-export function forAnyOrigin(reply: LocalReply): LocalReply {
+export function withCorsHeaders(reply: LocalReply): LocalReply {
   const exposed = { 'Access-Control-Expose-Headers': 'WWW-Authenticate, Retry-After' }
-  return { ...reply, fields: { ...reply.fields, ...ANY_ORIGIN, ...exposed } }
+  return { ...reply, headers: { ...reply.headers, ...ANY_ORIGIN, ...exposed } }
 }
 
 /**
  * For a metadata request target, returns the target of the resource that it describes. Returns
  * undefined for any other target.
  */
-export function describedTarget(target: string): string | undefined {
+export function parseMetadataTarget(target: string): string | undefined {
   if (!target.startsWith(RESOURCE_METADATA)) return undefined
   const rest = target.slice(RESOURCE_METADATA.length)
   if (rest === '' || rest.startsWith('?')) return `/${rest}`
@@ -175,21 +183,21 @@ export function describedTarget(target: string): string | undefined {
  * Normalizes an audience for comparison: lowercases the origin, and removes a default port and a
  * trailing slash.
  */
-export function comparable(audience: string): string {
+export function normalizeAudience(audience: string): string {
   const [, origin, path = '', query = ''] =
     /^(https?:\/\/[\w.:-]+)(\/[^?]*)?(\?.*)?$/is.exec(audience) ?? []
   if (origin === undefined) return audience
-  const plain = origin.toLowerCase().replace(/^(https:.*):443$|^(http:.*):80$/, '$1$2')
-  return plain + path.replace(/\/$/, '') + query
+  const normalizedOrigin = origin.toLowerCase().replace(/^(https:.*):443$|^(http:.*):80$/, '$1$2')
+  return normalizedOrigin + path.replace(/\/$/, '') + query
 }
 
 /** Returns the query string including its `?`, or '' if it is empty. */
-function queryOf(url: string): string {
+function getQueryString(url: string): string {
   const query = url.slice(withoutQuery(url).length)
   return query === '?' ? '' : query
 }
 
 /** Percent-encodes one character. Targets are decoded as latin1, so each character is one byte. */
-function escaped(character: string): string {
+function percentEncode(character: string): string {
   return `%${Buffer.from(character, 'latin1').toString('hex').toUpperCase()}`
 }

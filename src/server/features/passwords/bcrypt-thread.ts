@@ -11,12 +11,12 @@ import { GuessBudget } from './guess-budget.ts'
 declare const PIKO_BCRYPT: string | undefined
 
 /** The worker thread's script, appended to the library source. */
-const ANSWER = `;
+const WORKER_SCRIPT = `;
 const { parentPort } = require('node:worker_threads')
 parentPort.on('message', ([password, hash]) =>
   parentPort.postMessage(exports.compareSync(password, hash)))`
 
-export const WAITING_MAX = 64
+export const QUEUE_MAX = 64
 
 /**
  * `busy`: the queue is full or the thread failed. `limited`: the client has exhausted its
@@ -24,7 +24,7 @@ export const WAITING_MAX = 64
  */
 export type Comparison = 'same' | 'different' | 'busy' | 'limited'
 
-export interface Question {
+export interface PasswordCheck {
   /** The client's network, from `clientNetwork`. */
   readonly client: string
   readonly password: string
@@ -36,7 +36,7 @@ export interface Question {
   readonly isKnown: () => boolean
 }
 
-interface Check extends Question {
+interface QueuedCheck extends PasswordCheck {
   readonly done: (comparison: Comparison) => void
 }
 
@@ -45,22 +45,22 @@ interface Check extends Question {
  * The thread starts on first use. Clients are served round-robin.
  */
 export class BcryptThread {
-  private readonly waiting = new FairQueue<Check>(WAITING_MAX)
+  private readonly queue = new FairQueue<QueuedCheck>(QUEUE_MAX)
   private readonly guesses = new GuessBudget()
-  private readonly failed: (error: Error) => void
+  private readonly onError: (error: Error) => void
   private thread: Worker | undefined
-  private running: Check | undefined
+  private running: QueuedCheck | undefined
   private runningSinceMs = 0
 
-  constructor(failed: (error: Error) => void) {
-    this.failed = failed
+  constructor(onError: (error: Error) => void) {
+    this.onError = onError
   }
 
-  async compare(question: Question): Promise<Comparison> {
-    const { client } = question
-    if (this.guesses.isSpent(client, performance.now())) return 'limited'
+  async compare(request: PasswordCheck): Promise<Comparison> {
+    const { client } = request
+    if (this.guesses.isExhausted(client, performance.now())) return 'limited'
     return new Promise((done) => {
-      this.waiting.add(client, { ...question, done })?.done('busy')
+      this.queue.add(client, { ...request, done })?.done('busy')
       this.runNext()
     })
   }
@@ -70,15 +70,15 @@ export class BcryptThread {
     this.runningSinceMs = performance.now()
     this.running = this.nextToHash(this.runningSinceMs)
     if (this.running === undefined) return this.thread?.unref()
-    this.thread ??= this.started()
+    this.thread ??= this.startWorker()
     this.thread.ref()
     this.thread.postMessage([this.running.password, this.running.hash], [])
   }
 
   /** Resolves the queued checks that need no hashing, and returns the first one that does. */
-  private nextToHash(nowMs: number): Check | undefined {
-    for (let check = this.waiting.next(); check !== undefined; check = this.waiting.next()) {
-      if (this.guesses.isSpent(check.client, nowMs)) check.done('limited')
+  private nextToHash(nowMs: number): QueuedCheck | undefined {
+    for (let check = this.queue.next(); check !== undefined; check = this.queue.next()) {
+      if (this.guesses.isExhausted(check.client, nowMs)) check.done('limited')
       else if (check.isKnown()) check.done('same')
       else return check
     }
@@ -95,10 +95,12 @@ export class BcryptThread {
     this.runNext()
   }
 
-  private started(): Worker {
-    return new Worker(`var exports = {}, module;${librarySource()}${ANSWER}`, { eval: true })
+  private startWorker(): Worker {
+    return new Worker(`var exports = {}, module;${readLibrarySource()}${WORKER_SCRIPT}`, {
+      eval: true,
+    })
       .on('message', (isSame: boolean) => this.finish(isSame ? 'same' : 'different'))
-      .on('error', this.failed)
+      .on('error', this.onError)
       .once('exit', () => {
         this.thread = undefined
         this.finish('busy')
@@ -106,7 +108,7 @@ export class BcryptThread {
   }
 }
 
-function librarySource(): string {
+function readLibrarySource(): string {
   if (typeof PIKO_BCRYPT !== 'undefined') return PIKO_BCRYPT
   return readFileSync(createRequire(import.meta.url).resolve('bcryptjs'), 'utf8')
 }

@@ -1,33 +1,36 @@
 import { expect, test } from 'vitest'
-import { CLIENTS_MAX, GuessBudget, SAVED_MS } from './guess-budget.ts'
+import { CLIENTS_MAX, GuessBudget, BURST_MS } from './guess-budget.ts'
 
-test.each([5, 100, 400])('GuessBudget: wrong guesses that take %i ms each are limited to a tenth of the time', (checkMs) => {
-  const budget = new GuessBudget()
-  let checkedMs = 0
-  for (let nowMs = 0; nowMs < 600_000; nowMs += checkMs) {
-    if (budget.isSpent('a', nowMs)) continue
-    budget.charge('a', checkMs, nowMs + checkMs)
-    checkedMs += checkMs
-    expect(budget.isSpent('b', nowMs)).toBe(false)
-  }
-  expect(checkedMs).toBeGreaterThanOrEqual(60_000)
-  expect(checkedMs).toBeLessThanOrEqual(60_000 + SAVED_MS + checkMs)
-})
+test.each([5, 100, 400])(
+  'GuessBudget: wrong guesses that take %i ms each are limited to a tenth of the time',
+  (checkMs) => {
+    const budget = new GuessBudget()
+    let checkedMs = 0
+    for (let nowMs = 0; nowMs < 600_000; nowMs += checkMs) {
+      if (budget.isExhausted('a', nowMs)) continue
+      budget.charge('a', checkMs, nowMs + checkMs)
+      checkedMs += checkMs
+      expect(budget.isExhausted('b', nowMs)).toBe(false)
+    }
+    expect(checkedMs).toBeGreaterThanOrEqual(60_000)
+    expect(checkedMs).toBeLessThanOrEqual(60_000 + BURST_MS + checkMs)
+  },
+)
 
 test('GuessBudget: a user may mistype twice, no matter how slow the hash is', () => {
   const budget = new GuessBudget()
   const spent = [1, 2, 3].map(() => {
     budget.charge('a', 20_000, 0)
-    return budget.isSpent('a', 0)
+    return budget.isExhausted('a', 0)
   })
   expect(spent).toEqual([false, false, true])
 })
 
 test('GuessBudget: when full, evicts the client that guessed least recently', () => {
   const budget = new GuessBudget()
-  for (let i = 0; i < 3; i++) budget.charge('first', SAVED_MS, 0)
+  for (let i = 0; i < 3; i++) budget.charge('first', BURST_MS, 0)
   for (let i = 1; i < CLIENTS_MAX; i++) budget.charge(`c${i}`, 1, 0)
-  expect(budget.isSpent('first', 0)).toBe(true)
+  expect(budget.isExhausted('first', 0)).toBe(true)
   budget.charge('last', 1, 0)
-  expect(budget.isSpent('first', 0)).toBe(false)
+  expect(budget.isExhausted('first', 0)).toBe(false)
 })

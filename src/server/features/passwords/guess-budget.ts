@@ -4,11 +4,11 @@ import { bucketDebtMs, chargeBucket } from '../../../std/token-bucket.ts'
  * The burst size: how much hashing time one client's wrong passwords may use before it is
  * throttled.
  */
-export const SAVED_MS = 1_000
+export const BURST_MS = 1_000
 /** After the burst, a client must pause ten times as long as each password check took. */
 const PAUSE_FACTOR = 10
 /** Caps the cost of one check, so that a user may mistype twice however slow the hash is. */
-const CHARGE_MAX_MS = SAVED_MS / 2
+const CHARGE_MAX_MS = BURST_MS / 2
 
 export const CLIENTS_MAX = 10_000
 
@@ -20,8 +20,8 @@ export class GuessBudget {
   /** Keyed by client, least recently charged first. */
   private readonly buckets = new Map<string, number>()
 
-  isSpent(client: string, nowMs: number): boolean {
-    return bucketDebtMs(this.buckets.get(client), nowMs) > SAVED_MS * PAUSE_FACTOR
+  isExhausted(client: string, nowMs: number): boolean {
+    return bucketDebtMs(this.buckets.get(client), nowMs) > BURST_MS * PAUSE_FACTOR
   }
 
   /** Charges the client for a wrong password that took `checkMs` to check. */

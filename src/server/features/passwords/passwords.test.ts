@@ -1,8 +1,8 @@
 import { expect, test, vi } from 'vitest'
 import { HTPASSWD } from '../../../../test/support/htpasswd.ts'
 import { parseUsers } from '../../../auth/users-file.ts'
-import { BcryptThread, WAITING_MAX } from './bcrypt-thread.ts'
-import { SAVED_MS } from './guess-budget.ts'
+import { BcryptThread, QUEUE_MAX } from './bcrypt-thread.ts'
+import { BURST_MS } from './guess-budget.ts'
 import { MISSES_MAX, USER_CLIENTS_MAX, UserList } from './passwords.ts'
 
 const thread = new BcryptThread((error) => expect.fail(error.message))
@@ -29,13 +29,16 @@ test.each([
   ['an address', () => '203.0.113.9'],
   ['an IPv6 network', (i) => `2001:db8::${i.toString(16)}`],
   ['a client whose proxy names its ports', (i) => `203.0.113.10:${1_024 + i}`],
-])('%s that guesses passwords fills the queue but does not lock out other clients', async (_name, addressOf) => {
-  const users = new UserList(hashes, thread)
-  const guess = async (_: unknown, i: number) => users.check('bob', `guess ${i}`, addressOf(i))
-  const guesses = Promise.all(Array.from({ length: 2 * WAITING_MAX }, guess))
-  expect(await users.check('bob', 'secret', 'bob')).toBe('same')
-  expect((await guesses).filter((outcome) => outcome === 'busy')).toHaveLength(WAITING_MAX)
-})
+])(
+  '%s that guesses passwords fills the queue but does not lock out other clients',
+  async (_name, addressOf) => {
+    const users = new UserList(hashes, thread)
+    const guess = async (_: unknown, i: number) => users.check('bob', `guess ${i}`, addressOf(i))
+    const guesses = Promise.all(Array.from({ length: 2 * QUEUE_MAX }, guess))
+    expect(await users.check('bob', 'secret', 'bob')).toBe('same')
+    expect((await guesses).filter((outcome) => outcome === 'busy')).toHaveLength(QUEUE_MAX)
+  },
+)
 
 /** A list on a thread of its own, which remembers the password of bob from the address `nat`. */
 async function remembering() {
@@ -43,7 +46,7 @@ async function remembering() {
   const users = new UserList(hashes, own)
   await users.check('bob', 'secret', 'nat')
   const limit = (client) => {
-    for (let i = 0; i < 100; i++) own.guesses.charge(client, SAVED_MS, performance.now())
+    for (let i = 0; i < 100; i++) own.guesses.charge(client, BURST_MS, performance.now())
   }
   const guess = async (user, address, count) => {
     const one = async (_, i) => users.check(user, `guess ${i}`, address)
@@ -60,19 +63,22 @@ test('a rate-limited client cannot distinguish a cached password from a wrong on
 
 test('a client that hits a full queue cannot distinguish a cached password from a wrong one', async () => {
   const { users, guess } = await remembering()
-  const guesses = guess('bob', 'stranger', WAITING_MAX + 1)
+  const guesses = guess('bob', 'stranger', QUEUE_MAX + 1)
   expect(await users.check('bob', 'secret', 'stranger')).toBe('busy')
   await guesses
 })
 
-test.each(['stranger', 'nat'])('guesses from %s cannot detect a queued check of the correct password', async (from) => {
-  const { users, limit, guess } = await remembering()
-  const login = users.check('ann', 'pass:wört', 'nat')
-  limit(from)
-  const guesses = guess('ann', from, 1)
-  expect(await users.check('ann', 'pass:wört', from)).toBe('limited')
-  expect([await login, await guesses]).toEqual(['same', ['limited']])
-})
+test.each(['stranger', 'nat'])(
+  'guesses from %s cannot detect a queued check of the correct password',
+  async (from) => {
+    const { users, limit, guess } = await remembering()
+    const login = users.check('ann', 'pass:wört', 'nat')
+    limit(from)
+    const guesses = guess('ann', from, 1)
+    expect(await users.check('ann', 'pass:wört', from)).toBe('limited')
+    expect([await login, await guesses]).toEqual(['same', ['limited']])
+  },
+)
 
 test("a user stays authenticated at a rate-limited address until that address guesses the user's password", async () => {
   const { users, limit, guess } = await remembering()

@@ -1,9 +1,9 @@
 import { hash as digest, randomBytes } from 'node:crypto'
 import { DENIALS } from '../../../auth/denial.ts'
-import { whenKnown } from '../../../auth/port-gate.ts'
+import { whenResolved } from '../../../auth/port-gate.ts'
 import { readUsersFile } from '../../../auth/users-file.ts'
 import { FileWatch } from '../../../config/reload/file-watch.ts'
-import { fieldValue, withoutField } from '../../../http/fields.ts'
+import { headerValue, withoutHeader } from '../../../http/headers.ts'
 import type { Logger } from '../../../log/logger.ts'
 import { type LocalReply, requestError } from '../../../net/http/local-reply.ts'
 import { BoundedMap } from '../../../std/bounded-map.ts'
@@ -23,7 +23,11 @@ import { BcryptThread, type Comparison } from './bcrypt-thread.ts'
 const CHALLENGE = { 'WWW-Authenticate': 'Basic realm="piko", charset="UTF-8"' } as const
 
 /** Counts towards a ban, like an invalid token. */
-const WRONG = { ...DENIALS['invalid-token'], error: 'wrong user or password', fields: CHALLENGE }
+const WRONG_PASSWORD = {
+  ...DENIALS['invalid-token'],
+  error: 'wrong user or password',
+  headers: CHALLENGE,
+}
 const BUSY = { ...DENIALS.busy, error: 'too many passwords to verify' } as const
 /**
  * Also counts towards a ban. These rejections are immediate, so a flood of them could saturate the
@@ -33,9 +37,9 @@ const LIMITED = {
   ...DENIALS['invalid-token'],
   status: 429,
   error: 'too many wrong passwords',
-  fields: { 'Retry-After': '5' },
+  headers: { 'Retry-After': '5' },
 }
-const REFUSALS = { different: WRONG, busy: BUSY, limited: LIMITED } as const
+const REFUSALS = { different: WRONG_PASSWORD, busy: BUSY, limited: LIMITED } as const
 const NO_USERS = { ...DENIALS.unavailable, error: 'the users file cannot be read' } as const
 
 /**
@@ -61,41 +65,45 @@ class Passwords implements AccessMethod {
     this.thread = new BcryptThread((error) =>
       logger.error('the thread that checks passwords failed', { reason: describeError(error) }),
     )
-    const follow = (): void => this.read(rules.all.flatMap(({ usersFile }) => usersFile || []))
-    rules.watch(follow)
-    follow()
+    const reloadFiles = (): void => this.read(rules.all.flatMap(({ usersFile }) => usersFile || []))
+    rules.watch(reloadFiles)
+    reloadFiles()
   }
 
-  identify(asked: AccessRequest, rule: AccessRule): Proof | Verdict | Promise<Proof | Verdict> {
-    const { fields } = asked.request
-    const [, encoded] = BASIC.exec(fieldValue(fields, 'authorization') ?? '') ?? []
+  identify(
+    accessRequest: AccessRequest,
+    rule: AccessRule,
+  ): Proof | Verdict | Promise<Proof | Verdict> {
+    const { headers } = accessRequest.request
+    const [, encoded] = BASIC.exec(headerValue(headers, 'authorization') ?? '') ?? []
     if (encoded === undefined) return undefined
     const [, user, password = ''] =
       /^([^:]*):(.*)$/s.exec(Buffer.from(encoded, 'base64').toString()) ?? []
-    if (user === undefined) return WRONG
+    if (user === undefined) return WRONG_PASSWORD
     const users = this.lists.get(rule.usersFile)
     if (users === undefined) return NO_USERS
-    return whenKnown(users.check(user, password, asked.clientAddress), (comparison) => {
+    return whenResolved(users.check(user, password, accessRequest.clientAddress), (comparison) => {
       if (comparison !== 'same') return REFUSALS[comparison]
-      const left = withoutField(fields, 'authorization')
-      return { way: this.name, caller: { subject: user }, fields: left }
+      const remainingHeaders = withoutHeader(headers, 'authorization')
+      return { method: this.name, caller: { subject: user }, headers: remainingHeaders }
     })
   }
 
   challenge(): LocalReply {
-    return { ...requestError(401, 'missing authorization'), fields: CHALLENGE }
+    return { ...requestError(401, 'missing authorization'), headers: CHALLENGE }
   }
 
   private read(paths: readonly string[]): void {
     this.files.watch(paths)
-    this.lists = new Map(Array.from(new Set(paths), (path) => [path, this.listOf(path)]))
+    this.lists = new Map(Array.from(new Set(paths), (path) => [path, this.loadUserList(path)]))
   }
 
-  private listOf(path: string): UserList | undefined {
-    const { hashes, mistakes } = readUsersFile(path)
-    const [reason] = mistakes
-    const about = { reason, mistakes: mistakes.length }
-    if (reason !== undefined) this.logger.error('users_file has errors; the affected users are denied', about)
+  private loadUserList(path: string): UserList | undefined {
+    const { hashes, errors } = readUsersFile(path)
+    const [reason] = errors
+    const logFields = { reason, mistakes: errors.length }
+    if (reason !== undefined)
+      this.logger.error('users_file has errors; the affected users are denied', logFields)
     return hashes && new UserList(hashes, this.thread)
   }
 }
@@ -112,7 +120,7 @@ export const USER_CLIENTS_MAX = 1_000
 export const MISSES_MAX = 3
 
 /** A user's most recently accepted password. */
-interface Accepted {
+interface AcceptedPassword {
   readonly key: string
   /**
    * The clients that have presented this password, oldest first, each with the digests of the wrong
@@ -134,7 +142,7 @@ export class UserList {
   private readonly thread: Pick<BcryptThread, 'compare'>
   private readonly salt = randomBytes(16).toString('base64')
   /** Keyed by user name. */
-  private readonly accepted = new Map<string, Accepted>()
+  private readonly accepted = new Map<string, AcceptedPassword>()
   /**
    * In-flight checks by user and client, shared because a page load sends the same password many
    * times at once. Only the latest check is shared; otherwise guesses could probe for a correct
@@ -150,30 +158,30 @@ export class UserList {
   check(user: string, password: string, address: string): Comparison | Promise<Comparison> {
     const key = digest('sha256', `${this.salt}${user}:${password}`, 'base64')
     const client = clientNetwork(address)
-    if (this.recalls(user, key, client)) return 'same'
+    if (this.isCached(user, key, client)) return 'same'
     // Hash even for an unknown user, so that timing does not reveal which user names exist.
-    const [first] = this.hashes.values()
-    const hash = this.hashes.get(user) ?? first
+    const [fallbackHash] = this.hashes.values()
+    const hash = this.hashes.get(user) ?? fallbackHash
     if (hash === undefined) return 'different'
-    const asker = `${user}:${client}`
-    const latest = this.checks.get(asker)
+    const checkKey = `${user}:${client}`
+    const latest = this.checks.get(checkKey)
     if (latest?.key === key) return latest.outcome
     const isKnown = (): boolean => this.accepted.get(user)?.key === key
     const outcome = this.thread.compare({ client, password, hash, isKnown }).then((comparison) => {
-      if (this.checks.get(asker)?.key === key) this.checks.delete(asker)
+      if (this.checks.get(checkKey)?.key === key) this.checks.delete(checkKey)
       if (comparison !== 'same') return comparison
       if (!this.hashes.has(user)) return 'different'
       this.remember(user, key, client)
       return comparison
     })
-    this.checks.set(asker, { key, outcome })
+    this.checks.set(checkKey, { key, outcome })
     return outcome
   }
 
   /**
    * Whether the client has presented this password before. A different password counts as a miss.
    */
-  private recalls(user: string, key: string, client: string): boolean {
+  private isCached(user: string, key: string, client: string): boolean {
     const accepted = this.accepted.get(user)
     const misses = accepted?.clients.get(client)
     if (accepted === undefined || misses === undefined) return false
@@ -184,9 +192,9 @@ export class UserList {
   }
 
   private remember(user: string, key: string, client: string): void {
-    const before = this.accepted.get(user)
+    const previous = this.accepted.get(user)
     const clients =
-      before?.key === key ? before.clients : new BoundedMap<string, string[]>(USER_CLIENTS_MAX)
+      previous?.key === key ? previous.clients : new BoundedMap<string, string[]>(USER_CLIENTS_MAX)
     this.accepted.set(user, { key, clients: clients.set(client, []) })
   }
 }

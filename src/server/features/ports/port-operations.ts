@@ -1,10 +1,14 @@
-import { isNetwork } from '../../../net/limits/network-set.ts'
+import { isIpOrCidr } from '../../../net/limits/cidr-set.ts'
 import { DAY_MS, parseDuration } from '../../../std/duration.ts'
 import { isHostLabel } from '../../../std/host-label.ts'
 import { parseHostPort } from '../../../std/host-port.ts'
-import { chooseRules } from '../../access/rules/rule-choice.ts'
-import { namesClients, standInRefusal, type TcpPort } from '../../access/tcp-port.ts'
-import { ENDPOINT_PARAMETERS, endpointError, WRITTEN } from '../../admin/api/members.ts'
+import { selectRules } from '../../access/rules/rule-selection.ts'
+import { authorizesClients, checkPortReplacesToken, type TcpPort } from '../../access/tcp-port.ts'
+import {
+  ENDPOINT_PARAMETERS,
+  validateEndpoint,
+  WRITE_RESULT_PROPERTIES,
+} from '../../admin/api/property-schemas.ts'
 import { ApiError, operation } from '../../admin/api/operation.ts'
 import {
   flag,
@@ -16,50 +20,64 @@ import {
   optional,
   text,
   time,
-  timeText,
-  type ValueOf,
-  word,
+  formatTimestamp,
+  type InferValue,
+  stringEnum,
 } from '../../admin/api/schema.ts'
 import type { ProxyConfig } from '../../proxy/settings.ts'
-import { PUBLIC_WITH_NETWORKS, rangeOf, TCP_PORTS_MAX } from '../../proxy/tcp-port-settings.ts'
+import {
+  PUBLIC_WITH_NETWORKS,
+  parsePortRange,
+  TCP_PORTS_MAX,
+} from '../../proxy/tcp-port-settings.ts'
 import type { ListedPort } from '../../proxy/tcp-ports.ts'
-import type { Written } from '../../records/record-backend.ts'
+import type { WriteResult } from '../../records/record-backend.ts'
 import type { NodeServices } from '../feature.ts'
 import { PORT } from './port-record.ts'
 
 /**
  * The cooldown before a closed port's number is reused, since its old clients may still reconnect.
  */
-export const REST_MS = 3_600_000
+export const COOLDOWN_MS = 3_600_000
 
 const DURATION_MAX_MS = 366 * DAY_MS
 const NETWORKS_MAX = 100
 
 /** How many port numbers to try if other operators are allocating them concurrently. */
-const OPEN_TRIES = 8
+const ALLOCATION_ATTEMPTS_MAX = 8
 
-interface PortSource {
+interface PortContext {
   readonly node: NodeServices
   readonly settings: () => ProxyConfig
 }
 
-const PLACE = {
-  host: text("The host that clients connect to: the one from `proxy.public_url`, or else this node's."),
+const ADDRESS_PROPERTIES = {
+  host: text(
+    "The host that clients connect to: the one from `proxy.public_url`, or else this node's.",
+  ),
   port: integer('The port number.'),
   until: optional(time('When the port expires. Omitted if it stays open until it is closed.')),
 }
 
 const portDocument = object('TcpPort', 'A TCP port that forwards to an endpoint.', {
-  ...PLACE,
+  ...ADDRESS_PROPERTIES,
   endpoint_id: text('The endpoint ID.'),
   tenant_id: text("The endpoint's tenant; empty if it has none."),
-  source: word("`file`: configured in this node's `proxy.tcp_ports`. `api`: opened through the API.", ['file', 'api']),
-  networks: list('The client IP allowlist. These clients may connect without a token.', text('An IP address or a CIDR range.')),
+  source: stringEnum(
+    "`file`: configured in this node's `proxy.tcp_ports`. `api`: opened through the API.",
+    ['file', 'api'],
+  ),
+  networks: list(
+    'The client IP allowlist. These clients may connect without a token.',
+    text('An IP address or a CIDR range.'),
+  ),
   public: flag('Whether anyone may connect without a token.'),
-  cause: optional(text('Why the port does not accept connections on this node. Omitted if it does.')),
+  cause: optional(
+    text('Why the port does not accept connections on this node. Omitted if it does.'),
+  ),
 })
 
-export type PortDocument = ValueOf<typeof portDocument>
+export type PortDocument = InferValue<typeof portDocument>
 
 const listPorts = operation({
   id: 'listPorts',
@@ -72,12 +90,12 @@ const listPorts = operation({
     tenant: optional(mayBeEmpty(text('Only ports of this tenant.'))),
   },
   response: object('TcpPorts', 'The TCP ports.', { ports: list('The ports.', portDocument) }),
-  respond: (source: PortSource, { query: { endpoint, tenant } }) => ({
-    ports: source.node.proxy.tcpPorts
+  respond: (context: PortContext, { query: { endpoint, tenant } }) => ({
+    ports: context.node.proxy.tcpPorts
       .list()
       .filter(({ port }) => (endpoint ?? port.endpointId) === port.endpointId)
       .filter(({ port }) => (tenant ?? port.tenantId) === port.tenantId)
-      .map((listed) => documentOf(source, listed)),
+      .map((listed) => toPortDocument(context, listed)),
   }),
 })
 
@@ -89,11 +107,17 @@ const openPort = operation({
   summary: 'Opens a port from `proxy.tcp_port_range` for an endpoint, on all nodes.',
   description:
     'TCP clients cannot send a token, so if the endpoint requires one, the port needs ' +
-      '`networks` or `public`. Returns 409 if the endpoint cannot have a port.',
+    '`networks` or `public`. Returns 409 if the endpoint cannot have a port.',
   ...ENDPOINT_PARAMETERS,
   body: object('NewTcpPort', 'Who may use the port, and for how long.', {
-    for: optional(nonEmpty(text('How long the port stays open, such as `1h`; at most a year. By default it stays open ' +
-      'until it is closed.'))),
+    for: optional(
+      nonEmpty(
+        text(
+          'How long the port stays open, such as `1h`; at most a year. By default it stays open ' +
+            'until it is closed.',
+        ),
+      ),
+    ),
     networks: optional(
       nonEmpty(list('The client IP allowlist.', nonEmpty(text('An IP address or a CIDR range.')))),
     ),
@@ -103,34 +127,37 @@ const openPort = operation({
     duration: body.for ?? 'unlimited',
     networks: body.public === true ? 'public' : (body.networks ?? []).join(','),
   }),
-  response: object('TcpPortOpened', 'The port is open.', { ...PLACE, ...WRITTEN }),
-  respond: async (source: PortSource, { params: { id }, query: { tenant }, body }) => {
-    const { records, tenants, events, proxy } = source.node
+  response: object('TcpPortOpened', 'The port is open.', {
+    ...ADDRESS_PROPERTIES,
+    ...WRITE_RESULT_PROPERTIES,
+  }),
+  respond: async (context: PortContext, { params: { id }, query: { tenant }, body }) => {
+    const { records, tenants, events, proxy } = context.node
     const { networks = [], public: isPublic = false } = body
     const durationMs = body.for === undefined ? undefined : (parseDuration(body.for) ?? 0)
-    const mistake = mistakeOf(durationMs, { networks, isPublic })
-    if (mistake !== undefined) return new ApiError(400, mistake)
-    const error = endpointError(tenants, tenant, id)
+    const validationError = validatePortRequest(durationMs, { networks, isPublic })
+    if (validationError !== undefined) return new ApiError(400, validationError)
+    const error = validateEndpoint(tenants, tenant, id)
     if (error !== undefined) return error
-    const incarnation = tenants.incarnationOf(tenant)
-    const wanted = { endpointId: id, tenantId: tenant, incarnation, networks, isPublic }
-    const cause = whyNoPort(source.node, wanted)
+    const incarnation = tenants.getIncarnation(tenant)
+    const requested = { endpointId: id, tenantId: tenant, incarnation, networks, isPublic }
+    const cause = diagnosePort(context.node, requested)
     if (cause !== undefined)
       return new ApiError(409, `${JSON.stringify(id)} gets no port: ${cause}`)
     // Use the earliest plausible time, so that clock skew can neither extend the port's lifetime
     // nor cut a cooldown short.
-    const nowMs = await records.trustedMs()
-    const port = { ...wanted, untilMs: durationMs && Math.ceil(nowMs + durationMs) }
-    const taken = await takeNumber(source, port, nowMs)
-    if (taken instanceof ApiError) return taken
-    const { number, written } = taken
-    const place = placeOf(source, port, number)
-    const data = { port: number, networks, public: isPublic, until: place.until }
+    const nowMs = await records.getTrustedTimeMs()
+    const port = { ...requested, untilMs: durationMs && Math.ceil(nowMs + durationMs) }
+    const allocation = await allocatePort(context, port, nowMs)
+    if (allocation instanceof ApiError) return allocation
+    const { number, written } = allocation
+    const address = toPortAddress(context, port, number)
+    const data = { port: number, networks, public: isPublic, until: address.until }
     events.emit({ type: 'port.opened', subject: id, tenantId: tenant, data })
     await proxy.tcpPorts.settled()
     const failure = proxy.tcpPorts.list().find((listed) => listed.number === number)?.failure
     const warnings = [...(written.warnings ?? []), failure ?? []].flat()
-    return { ...place, ...written, ...(warnings.length > 0 && { warnings }) }
+    return { ...address, ...written, ...(warnings.length > 0 && { warnings }) }
   },
 })
 
@@ -142,12 +169,12 @@ const closePort = operation({
   summary: 'Closes a port that was opened from `proxy.tcp_port_range`.',
   description: 'Its connections are closed within 2 s, and its number is not reused for an hour.',
   params: { port: text('The port number.', { maxLength: 5 }) },
-  response: object('TcpPortClosed', 'The port is closed.', WRITTEN),
-  respond: async ({ node: { records } }: PortSource, { params: { port } }) => {
+  response: object('TcpPortClosed', 'The port is closed.', WRITE_RESULT_PROPERTIES),
+  respond: async ({ node: { records } }: PortContext, { params: { port } }) => {
     // Also delete a port that has expired on this node, since another node's clock may be behind.
     if (records.has(PORT, port)) return records.delete(PORT, port)
-    const advice = 'GET /api/v1/ports lists all'
-    return new ApiError(404, `no port ${JSON.stringify(port)} of the range is open; ${advice}`)
+    const hint = 'GET /api/v1/ports lists all'
+    return new ApiError(404, `no port ${JSON.stringify(port)} of the range is open; ${hint}`)
   },
 })
 
@@ -157,30 +184,32 @@ export const PORT_OPERATIONS = [listPorts, openPort, closePort]
  * Returns why no client could use a port, as far as this node currently knows. This is only a
  * diagnostic for operators: AccessControl still decides on each connection.
  */
-export function whyNoPort(node: NodeServices, port: TcpPort): string | undefined {
+export function diagnosePort(node: NodeServices, port: TcpPort): string | undefined {
   const { tenants, table, accessRules, authentication } = node
   const { tenantId, endpointId, incarnation } = port
-  const isGone = tenants.get(tenantId) === undefined || tenants.isReplaced(tenantId, incarnation)
-  if (tenantId !== '' && isGone) return 'its tenant was deleted'
-  const routeKey = tenants.routeKeyOf(tenantId, endpointId)
-  if (table.listeners.of(routeKey)?.isNetwork === true) {
+  const isTenantGone =
+    tenants.get(tenantId) === undefined || tenants.isReplaced(tenantId, incarnation)
+  if (tenantId !== '' && isTenantGone) return 'its tenant was deleted'
+  const routeKey = tenants.toRouteKey(tenantId, endpointId)
+  if (table.listeners.get(routeKey)?.isNetwork === true) {
     return 'the endpoint is a network; make a network service of the target, and use that'
   }
-  const choice = chooseRules(accessRules.of(routeKey), { target: '', isTcp: true, fields: [] })
+  const choice = selectRules(accessRules.get(routeKey), { target: '', isTcp: true, headers: [] })
   const [rule] = choice.rules
   if (choice.why === 'http-only') return 'the rules of the endpoint admit HTTP requests only'
   if (rule?.allow.length === 0) return 'the rule of the endpoint admits nobody'
   const isOpen = rule?.allow.includes('public') ?? (authentication.proxy.isOpen && tenantId === '')
-  if (!namesClients(port) && node.config.proxy.tls.clientCas !== '') {
+  if (!authorizesClients(port) && node.config.proxy.tls.clientCas !== '') {
     return 'clients need a certificate, so the port needs networks or public'
   }
   if (isOpen) return undefined
-  if (!namesClients(port)) return 'the endpoint needs a token, so the port needs networks or public'
-  const isHttp = table.servedBy(routeKey).length > 0 && table.mayServeHttp(routeKey)
-  return rule && standInRefusal(rule, isHttp)?.error
+  if (!authorizesClients(port))
+    return 'the endpoint needs a token, so the port needs networks or public'
+  const isHttp = table.getServingNodes(routeKey).length > 0 && table.mayServeHttp(routeKey)
+  return rule && checkPortReplacesToken(rule, isHttp)?.error
 }
 
-function mistakeOf(
+function validatePortRequest(
   durationMs: number | undefined,
   { networks, isPublic }: Pick<TcpPort, 'networks' | 'isPublic'>,
 ): string | undefined {
@@ -188,9 +217,9 @@ function mistakeOf(
     return 'for must be a duration from 1ms to a year: 1h'
   }
   if (networks.length > NETWORKS_MAX) return `a port has at most ${NETWORKS_MAX} networks`
-  const wrong = networks.find((network) => !isNetwork(network))
-  if (wrong !== undefined)
-    return `networks: ${JSON.stringify(wrong)} is not an address or a network`
+  const invalid = networks.find((network) => !isIpOrCidr(network))
+  if (invalid !== undefined)
+    return `networks: ${JSON.stringify(invalid)} is not an address or a network`
   return isPublic && networks.length > 0 ? PUBLIC_WITH_NETWORKS : undefined
 }
 
@@ -198,55 +227,61 @@ function mistakeOf(
  * Allocates the port number that has been unused the longest, and writes the record. Even with a
  * wrong clock, a recently used number is then reused only as a last resort.
  */
-async function takeNumber(
-  { node: { records, proxy }, settings }: PortSource,
+async function allocatePort(
+  { node: { records, proxy }, settings }: PortContext,
   port: TcpPort,
   nowMs: number,
-): Promise<{ number: number; written: Written } | ApiError> {
-  const range = rangeOf(settings().tcpPortRange)
+): Promise<{ number: number; written: WriteResult } | ApiError> {
+  const range = parsePortRange(settings().tcpPortRange)
   if (range === undefined) return new ApiError(409, 'this node has no proxy.tcp_port_range')
-  const endMsOf = (number: number): number => {
-    const held = records.get(PORT, String(number))?.value
-    return held ? (held.untilMs ?? Infinity) : (records.deletedMs(PORT, String(number)) ?? 0)
+  const getClosedAtMs = (number: number): number => {
+    const existing = records.get(PORT, String(number))?.value
+    return existing
+      ? (existing.untilMs ?? Infinity)
+      : (records.getDeletedAtMs(PORT, String(number)) ?? 0)
   }
-  const hasRested = (number: number): boolean => endMsOf(number) + REST_MS <= nowMs
+  const hasCooledDown = (number: number): boolean => getClosedAtMs(number) + COOLDOWN_MS <= nowMs
   const numbers = Array.from({ length: range.last - range.first + 1 }, (_, i) => range.first + i)
-  for (let tries = 0; tries < OPEN_TRIES; tries++) {
+  for (let attempt = 0; attempt < ALLOCATION_ATTEMPTS_MAX; attempt++) {
     if (proxy.tcpPorts.list().filter(({ isFixed }) => !isFixed).length >= TCP_PORTS_MAX) {
       return new ApiError(409, `at most ${TCP_PORTS_MAX} ports of the range are open at once`)
     }
-    const free = numbers.filter(hasRested)
-    const oldestMs = Math.min(...free.map(endMsOf))
-    const oldest = free.filter((number) => endMsOf(number) === oldestMs)
+    const free = numbers.filter(hasCooledDown)
+    const oldestMs = Math.min(...free.map(getClosedAtMs))
+    const oldest = free.filter((number) => getClosedAtMs(number) === oldestMs)
     const number = oldest[Math.floor(Math.random() * oldest.length)]
     if (number === undefined) {
       return new ApiError(409, 'each port of proxy.tcp_port_range is open, or rests for an hour')
     }
     const { swap } = await records.readForSwap(PORT, String(number))
-    const written = hasRested(number) ? await swap({ value: port }) : undefined
+    const written = hasCooledDown(number) ? await swap({ value: port }) : undefined
     if (written !== undefined) return { number, written }
   }
   return new ApiError(409, 'other requests are opening ports; try again')
 }
 
-function placeOf({ node, settings }: PortSource, { endpointId, untilMs }: TcpPort, port: number) {
+function toPortAddress(
+  { node, settings }: PortContext,
+  { endpointId, untilMs }: TcpPort,
+  port: number,
+) {
   const { publicUrl } = settings()
   const host = URL.canParse(publicUrl)
     ? new URL(publicUrl).hostname.replace('*', isHostLabel(endpointId) ? endpointId : 'tcp')
     : (parseHostPort(node.table.localNode.proxyAddress)?.host ?? '')
-  const until = untilMs === undefined ? undefined : timeText(untilMs)
+  const until = untilMs === undefined ? undefined : formatTimestamp(untilMs)
   return { host: host.replaceAll(/[[\]]/g, ''), port, until }
 }
 
-function documentOf(source: PortSource, listed: ListedPort): PortDocument {
+function toPortDocument(context: PortContext, listed: ListedPort): PortDocument {
   const { port, number, isFixed, failure } = listed
   return {
-    ...placeOf(source, port, number),
+    ...toPortAddress(context, port, number),
     endpoint_id: port.endpointId,
     tenant_id: port.tenantId,
     source: isFixed ? 'file' : 'api',
     networks: port.networks,
     public: port.isPublic,
-    cause: failure ?? whyNoPort(source.node, port),
+    cause: failure ?? diagnosePort(context.node, port),
   }
 }

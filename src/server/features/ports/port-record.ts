@@ -1,9 +1,9 @@
-import { isNetwork } from '../../../net/limits/network-set.ts'
-import { shaped } from '../../../std/shape.ts'
+import { isIpOrCidr } from '../../../net/limits/cidr-set.ts'
+import { shapeValidator } from '../../../std/shape.ts'
 import type { TcpPort } from '../../access/tcp-port.ts'
 import { defineRecordKind } from '../../records/record-kind.ts'
 
-const shape = shaped({
+const parseShape = shapeValidator({
   endpointId: 'text',
   tenantId: 'text',
   incarnation: 'text?',
@@ -20,10 +20,12 @@ const shape = shaped({
 export const PORT = defineRecordKind<TcpPort>({
   name: 'port',
   parse: (value) => {
-    const port = shape(value)
-    const isValid = port?.networks.every((one) => typeof one === 'string' && isNetwork(one))
+    const port = parseShape(value)
+    const isValid = port?.networks.every(
+      (network) => typeof network === 'string' && isIpOrCidr(network),
+    )
     return isValid === true ? (port as TcpPort) : undefined
   },
   budget: 65_535,
-  tenantOf: (_key, { tenantId }) => tenantId,
+  getTenantId: (_key, { tenantId }) => tenantId,
 })

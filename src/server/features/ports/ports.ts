@@ -1,14 +1,14 @@
-import { shownName } from '../../tenants/route-key.ts'
+import { displayName } from '../../tenants/route-key.ts'
 import type { TcpPort } from '../../access/tcp-port.ts'
 import type { Fault } from '../../problems/problem-list.ts'
-import { hasEnded } from '../../proxy/tcp-ports.ts'
+import { hasExpired } from '../../proxy/tcp-ports.ts'
 import { recordHandler } from '../../records/record-kind.ts'
 import { defineFeature, type NodeServices } from '../feature.ts'
-import { PORT_OPERATIONS, whyNoPort } from './port-operations.ts'
+import { PORT_OPERATIONS, diagnosePort } from './port-operations.ts'
 import { PORT } from './port-record.ts'
 
 /** How often the node checks for closed or expired ports. */
-const CHECK_MS = 500
+const CHECK_INTERVAL_MS = 500
 
 /**
  * Lets operators open TCP ports from the range through any node. Every node then listens on them.
@@ -18,34 +18,34 @@ export const ports = defineFeature({
   build: (node, primary) => {
     const { records, events, nodeId, proxy } = node
     /** The ports that were open at the last check or have been opened since. */
-    const open = new Map<string, TcpPort>()
+    const openPorts = new Map<string, TcpPort>()
     let timer: NodeJS.Timeout | undefined
     // A port also closes when it expires or its tenant is deleted. Every node sees that, but only
     // the oldest emits the event.
-    const reportEnds = (): void => {
-      for (const [key, port] of open) {
-        if (!hasEnded(port) && records.has(PORT, key)) continue
-        open.delete(key)
+    const reportClosedPorts = (): void => {
+      for (const [key, port] of openPorts) {
+        if (!hasExpired(port) && records.has(PORT, key)) continue
+        openPorts.delete(key)
         if (primary?.order.firstWith('tcp-ports') !== nodeId) continue
         const { endpointId: subject, tenantId } = port
         events.emit({ type: 'port.closed', subject, tenantId, data: { port: Number(key) } })
       }
     }
-    primary?.problems.watch(() => faultsOf(node))
+    primary?.problems.watch(() => findPortProblems(node))
     return {
       node,
-      settings: () => (primary?.configuration.inForce ?? node.config).proxy,
+      settings: () => (primary?.configuration.effective ?? node.config).proxy,
       recordHandlers: [
         recordHandler(PORT, (key, record) => {
           // An imported record may have any key.
           if (!/^[1-9]\d{0,4}$/.test(key)) return
           proxy.tcpPorts.set(Number(key), record?.value)
-          if (primary && record && !hasEnded(record.value)) open.set(key, record.value)
+          if (primary && record && !hasExpired(record.value)) openPorts.set(key, record.value)
         }),
       ],
       start: async () => {
-        for (const key of open.keys()) if (!records.has(PORT, key)) open.delete(key)
-        timer = setInterval(reportEnds, CHECK_MS).unref()
+        for (const key of openPorts.keys()) if (!records.has(PORT, key)) openPorts.delete(key)
+        timer = setInterval(reportClosedPorts, CHECK_INTERVAL_MS).unref()
       },
       close: () => clearInterval(timer),
     }
@@ -56,11 +56,11 @@ export const ports = defineFeature({
  * Reports the ports that cannot accept connections. An allocated port that a later access rule has
  * closed is not a problem, since the operator intended that.
  */
-function faultsOf(node: NodeServices): Fault[] {
+function findPortProblems(node: NodeServices): Fault[] {
   return node.proxy.tcpPorts.list().flatMap(({ port, number, isFixed, failure }) => {
-    const cause = failure ?? (isFixed ? whyNoPort(node, port) : undefined)
+    const cause = failure ?? (isFixed ? diagnosePort(node, port) : undefined)
     if (cause === undefined) return []
-    const name = shownName(node.tenants.routeKeyOf(port.tenantId, port.endpointId))
+    const name = displayName(node.tenants.toRouteKey(port.tenantId, port.endpointId))
     return {
       code: 'port-unavailable',
       subject: String(number),

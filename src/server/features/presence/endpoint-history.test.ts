@@ -18,32 +18,32 @@ function textOf({ routeKey, firstSeenMs, onlineSinceMs, goneSinceMs }: EndpointR
 
 test('EndpointHistory: tracks an endpoint that comes online, goes offline and returns', () => {
   const history = new EndpointHistory(BOUNDS)
-  history.changed(SHOP, true, 1 * MINUTE)
-  history.changed(SHOP, true, 2 * MINUTE)
+  history.update(SHOP, true, 1 * MINUTE)
+  history.update(SHOP, true, 2 * MINUTE)
   expect(seen(history, 2 * MINUTE)).toEqual(['shop first 1 online 1'])
-  history.changed(SHOP, false, 3 * MINUTE)
-  history.changed(SHOP, false, 4 * MINUTE)
+  history.update(SHOP, false, 3 * MINUTE)
+  history.update(SHOP, false, 4 * MINUTE)
   expect(seen(history, 4 * MINUTE)).toEqual(['shop first 1 online 1 gone 3'])
-  history.changed(SHOP, true, 5 * MINUTE)
+  history.update(SHOP, true, 5 * MINUTE)
   expect(seen(history, 5 * MINUTE)).toEqual(['shop first 1 online 5'])
 })
 
 test('EndpointHistory: a quick agent reconnect does not count as going offline', () => {
   const history = new EndpointHistory(BOUNDS)
-  history.changed(SHOP, true, 0)
-  history.changed(SHOP, false, MINUTE)
-  history.changed(SHOP, true, MINUTE + 9_999)
+  history.update(SHOP, true, 0)
+  history.update(SHOP, false, MINUTE)
+  history.update(SHOP, true, MINUTE + 9_999)
   expect(history.get(SHOP, 2 * MINUTE)?.onlineSinceMs).toBe(0)
-  history.changed(SHOP, false, 2 * MINUTE)
-  history.changed(SHOP, true, 2 * MINUTE + 10_000)
+  history.update(SHOP, false, 2 * MINUTE)
+  history.update(SHOP, true, 2 * MINUTE + 10_000)
   expect(history.get(SHOP, 3 * MINUTE)?.onlineSinceMs).toBe(2 * MINUTE + 10_000)
 })
 
 test('EndpointHistory: evicts offline endpoints after the retention time and beyond the size limit', () => {
   const history = new EndpointHistory(BOUNDS)
   for (const [minute, name] of ['a', 'b', 'c', 'd'].entries()) {
-    history.changed(asRouteKey(name), true, 0)
-    history.changed(asRouteKey(name), false, minute * MINUTE)
+    history.update(asRouteKey(name), true, 0)
+    history.update(asRouteKey(name), false, minute * MINUTE)
   }
   const names = (nowMs: number) =>
     Array.from(history.records('gone', nowMs), ({ routeKey }) => routeKey)
@@ -54,13 +54,13 @@ test('EndpointHistory: evicts offline endpoints after the retention time and bey
 
 test('EndpointHistory: a starting node gets the history of its peers', () => {
   const old = new EndpointHistory(BOUNDS)
-  for (const name of ['shop', 'wiki', 'blog']) old.changed(asRouteKey(name), true, 1 * MINUTE)
-  old.changed(asRouteKey('wiki'), false, 2 * MINUTE)
+  for (const name of ['shop', 'wiki', 'blog']) old.update(asRouteKey(name), true, 1 * MINUTE)
+  old.update(asRouteKey('wiki'), false, 2 * MINUTE)
   const started = new EndpointHistory(BOUNDS)
-  started.changed(SHOP, true, 5 * MINUTE)
+  started.update(SHOP, true, 5 * MINUTE)
   started.merge(old.records('all', 5 * MINUTE), 5 * MINUTE)
   // This node learns a moment later that blog is online.
-  started.changed(asRouteKey('blog'), true, 5 * MINUTE + 1)
+  started.update(asRouteKey('blog'), true, 5 * MINUTE + 1)
   expect(seen(started, 5 * MINUTE + 1)).toEqual([
     'shop first 1 online 1',
     'blog first 1 online 1',
@@ -70,7 +70,7 @@ test('EndpointHistory: a starting node gets the history of its peers', () => {
 
 test('EndpointHistory: a merge does not override what this node observed itself', () => {
   const history = new EndpointHistory(BOUNDS)
-  history.changed(SHOP, true, 3 * MINUTE)
+  history.update(SHOP, true, 3 * MINUTE)
   const late = { routeKey: SHOP, firstSeenMs: 4 * MINUTE, onlineSinceMs: 4 * MINUTE }
   history.merge([{ ...late, goneSinceMs: 5 * MINUTE }], 6 * MINUTE)
   expect(seen(history, 6 * MINUTE)).toEqual(['shop first 3 online 3'])

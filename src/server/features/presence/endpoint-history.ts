@@ -1,7 +1,7 @@
 import type { RouteKey } from '../../../cluster/route-key.ts'
 
 /** How long offline endpoints are remembered, and the maximum number of them. */
-export interface HistoryBounds {
+export interface HistoryLimits {
   readonly rememberMs: number
   readonly goneMax: number
 }
@@ -16,7 +16,7 @@ export interface EndpointRecord {
 }
 
 /** An outage shorter than this counts as an agent reconnect and does not reset `onlineSinceMs`. */
-const GAP_MS = 10_000
+const RECONNECT_GRACE_MS = 10_000
 
 /**
  * Tracks when each endpoint came online or went offline. The cluster table reports each change, and
@@ -26,30 +26,30 @@ const GAP_MS = 10_000
  *     gone     wiki   first seen May 3, gone since today      forgotten after a day
  */
 export class EndpointHistory {
-  private readonly bounds: HistoryBounds
+  private readonly limits: HistoryLimits
   private readonly online = new Map<RouteKey, EndpointRecord>()
   /** Ordered by the time of going offline, oldest first. */
   private gone = new Map<RouteKey, EndpointRecord & { readonly goneSinceMs: number }>()
 
-  constructor(bounds: HistoryBounds) {
-    this.bounds = bounds
+  constructor(limits: HistoryLimits) {
+    this.limits = limits
   }
 
   /** Called whenever an endpoint may have gained its first upstream or lost its last one. */
-  changed(routeKey: RouteKey, isServed: boolean, nowMs: number): void {
-    if (isServed) this.appeared(routeKey, nowMs)
-    else this.disappeared(routeKey, nowMs)
-    this.forget(nowMs)
+  update(routeKey: RouteKey, isServed: boolean, nowMs: number): void {
+    if (isServed) this.markOnline(routeKey, nowMs)
+    else this.markOffline(routeKey, nowMs)
+    this.evictExpired(nowMs)
   }
 
   get(routeKey: RouteKey, nowMs: number): EndpointRecord | undefined {
-    this.forget(nowMs)
+    this.evictExpired(nowMs)
     return this.online.get(routeKey) ?? this.gone.get(routeKey)
   }
 
   /** Yields the endpoints in the given state. */
   *records(state: 'online' | 'gone' | 'all', nowMs: number): Generator<EndpointRecord> {
-    this.forget(nowMs)
+    this.evictExpired(nowMs)
     if (state !== 'gone') yield* this.online.values()
     if (state !== 'online') yield* this.gone.values()
   }
@@ -60,20 +60,20 @@ export class EndpointHistory {
    * just gone offline.
    */
   merge(records: Iterable<EndpointRecord>, nowMs: number): void {
-    for (const record of records) this.learn(record, nowMs)
+    for (const record of records) this.mergeRecord(record, nowMs)
     this.gone = new Map([...this.gone].sort(([, a], [, b]) => a.goneSinceMs - b.goneSinceMs))
-    this.forget(nowMs)
+    this.evictExpired(nowMs)
   }
 
-  private learn(record: EndpointRecord, nowMs: number): void {
+  private mergeRecord(record: EndpointRecord, nowMs: number): void {
     const { routeKey } = record
     const online = this.online.get(routeKey)
     const gone = this.gone.get(routeKey)
-    const known = online ?? gone ?? record
-    const firstSeenMs = Math.min(record.firstSeenMs, known.firstSeenMs)
+    const existing = online ?? gone ?? record
+    const firstSeenMs = Math.min(record.firstSeenMs, existing.firstSeenMs)
     if (online === undefined) {
       const goneSinceMs = gone?.goneSinceMs ?? record.goneSinceMs ?? nowMs
-      this.gone.set(routeKey, { ...known, firstSeenMs, goneSinceMs })
+      this.gone.set(routeKey, { ...existing, firstSeenMs, goneSinceMs })
       return
     }
     // If the endpoint is online at the peer too, keep the earlier start time.
@@ -84,20 +84,20 @@ export class EndpointHistory {
     this.online.set(routeKey, { ...online, firstSeenMs, onlineSinceMs })
   }
 
-  private appeared(routeKey: RouteKey, nowMs: number): void {
+  private markOnline(routeKey: RouteKey, nowMs: number): void {
     if (this.online.has(routeKey)) return
-    const known = this.gone.get(routeKey)
+    const existing = this.gone.get(routeKey)
     this.gone.delete(routeKey)
-    const wasShort = known !== undefined && nowMs - known.goneSinceMs < GAP_MS
+    const isReconnect = existing !== undefined && nowMs - existing.goneSinceMs < RECONNECT_GRACE_MS
     this.online.set(routeKey, {
       routeKey,
-      firstSeenMs: known?.firstSeenMs ?? nowMs,
-      onlineSinceMs: wasShort ? known.onlineSinceMs : nowMs,
+      firstSeenMs: existing?.firstSeenMs ?? nowMs,
+      onlineSinceMs: isReconnect ? existing.onlineSinceMs : nowMs,
       goneSinceMs: undefined,
     })
   }
 
-  private disappeared(routeKey: RouteKey, nowMs: number): void {
+  private markOffline(routeKey: RouteKey, nowMs: number): void {
     const record = this.online.get(routeKey)
     if (record === undefined) return
     this.online.delete(routeKey)
@@ -108,8 +108,8 @@ export class EndpointHistory {
    * Evicts endpoints that have been offline for too long, and the oldest ones beyond the size
    * limit.
    */
-  private forget(nowMs: number): void {
-    const { rememberMs, goneMax } = this.bounds
+  private evictExpired(nowMs: number): void {
+    const { rememberMs, goneMax } = this.limits
     for (const [routeKey, { goneSinceMs }] of this.gone) {
       if (this.gone.size <= goneMax && nowMs - goneSinceMs <= rememberMs) return
       this.gone.delete(routeKey)

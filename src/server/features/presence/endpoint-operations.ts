@@ -1,5 +1,10 @@
 import { parseDuration } from '../../../std/duration.ts'
-import { missingNode, type EndpointName, pageLimit, pageCursor } from '../../admin/api/members.ts'
+import {
+  missingNode,
+  type EndpointName,
+  pageLimit,
+  pageCursor,
+} from '../../admin/api/property-schemas.ts'
 import { ApiError, operation } from '../../admin/api/operation.ts'
 import {
   integer,
@@ -9,31 +14,38 @@ import {
   optional,
   text,
   time,
-  type ValueOf,
-  word,
+  type InferValue,
+  stringEnum,
 } from '../../admin/api/schema.ts'
 import { network, tunnel } from './tunnel-operations.ts'
 
-const summary = {
+const endpointProperties = {
   id: text('The endpoint ID, which requests use to address it.'),
   tenant_id: text("The endpoint's tenant; empty if it has none."),
-  state: word('`online` if the endpoint has a tunnel to an active node.', ['online', 'gone']),
+  state: stringEnum('`online` if the endpoint has a tunnel to an active node.', ['online', 'gone']),
   tunnels: integer('The number of tunnels across all active nodes.'),
   nodes: list('The active nodes that have a tunnel for the endpoint.', text('')),
   labels: optional(
-    list("The labels of the endpoint's agents, such as `region=eu` (at most 32). Omitted by " +
-      '0.2.0 nodes.', text('')),
+    list(
+      "The labels of the endpoint's agents, such as `region=eu` (at most 32). Omitted by " +
+        '0.2.0 nodes.',
+      text(''),
+    ),
   ),
   network: optional(network),
   via: optional(text('For a network service: the endpoint of its network.')),
-  first_seen: time('When the cluster first saw a tunnel for the endpoint, as far back as it remembers.'),
-  online_since: time(
-    'When the endpoint last came online. Outages shorter than 10 s are ignored.',
+  first_seen: time(
+    'When the cluster first saw a tunnel for the endpoint, as far back as it remembers.',
   ),
+  online_since: time('When the endpoint last came online. Outages shorter than 10 s are ignored.'),
   gone_since: optional(time('When the endpoint lost its last tunnel.')),
 }
 
-const endpoint = object('Endpoint', 'An endpoint: a name that requests are routed by.', summary)
+const endpoint = object(
+  'Endpoint',
+  'An endpoint: a name that requests are routed by.',
+  endpointProperties,
+)
 
 const endpoints = object('Endpoints', "A page of the cluster's endpoints.", {
   endpoints: list('The endpoints.', endpoint),
@@ -42,17 +54,17 @@ const endpoints = object('Endpoints', "A page of the cluster's endpoints.", {
 })
 
 const endpointDetail = object('EndpointDetail', 'An endpoint with its tunnels.', {
-  ...summary,
+  ...endpointProperties,
   connected: list("The endpoint's tunnels.", tunnel),
   missing_nodes: list('Nodes that did not respond. Their tunnels are missing.', missingNode),
 })
 
-export type EndpointDocument = ValueOf<typeof endpoint>
-export type EndpointsDocument = ValueOf<typeof endpoints>
-export type EndpointDetailDocument = ValueOf<typeof endpointDetail>
+export type EndpointDocument = InferValue<typeof endpoint>
+export type EndpointsDocument = InferValue<typeof endpoints>
+export type EndpointDetailDocument = InferValue<typeof endpointDetail>
 
 const STATES = ['online', 'gone', 'all'] as const
-const ORDERS = ['name', 'tunnels', 'recent'] as const
+const SORT_ORDERS = ['name', 'tunnels', 'recent'] as const
 
 /** The filters and paging options of an endpoint search. */
 export interface EndpointSearch {
@@ -60,17 +72,17 @@ export interface EndpointSearch {
   readonly tenant?: string | undefined
   readonly node?: string | undefined
   readonly state: (typeof STATES)[number]
-  readonly sort: (typeof ORDERS)[number]
+  readonly sort: (typeof SORT_ORDERS)[number]
   readonly limit: number
   readonly cursor?: string | undefined
 }
 
-export interface EndpointSource {
+export interface EndpointLookup {
   search(search: EndpointSearch): Promise<EndpointsDocument>
   /** Returns undefined if the endpoint has no tunnel and has not had one recently. */
   get(name: EndpointName): Promise<EndpointDetailDocument | undefined>
   /** Resolves with true once the endpoint is online, or with false if `signal` aborts first. */
-  online(name: EndpointName, signal: AbortSignal): Promise<boolean>
+  waitUntilOnline(name: EndpointName, signal: AbortSignal): Promise<boolean>
 }
 
 const listEndpoints = operation({
@@ -80,16 +92,22 @@ const listEndpoints = operation({
   scope: 'read',
   summary: "Lists the cluster's endpoints, online or recently disconnected.",
   query: {
-    q: optional(mayBeEmpty(text('A case-insensitive substring of the name or of a label (`region=eu`).'))),
+    q: optional(
+      mayBeEmpty(text('A case-insensitive substring of the name or of a label (`region=eu`).')),
+    ),
     tenant: optional(mayBeEmpty(text('Only endpoints of this tenant.'))),
     node: optional(mayBeEmpty(text('Only endpoints with a tunnel to this node.'))),
-    state: word('Only endpoints in this state.', STATES, 'online'),
-    sort: word('`tunnels`: most tunnels first; `recent`: most recent state change first.', ORDERS, 'name'),
+    state: stringEnum('Only endpoints in this state.', STATES, 'online'),
+    sort: stringEnum(
+      '`tunnels`: most tunnels first; `recent`: most recent state change first.',
+      SORT_ORDERS,
+      'name',
+    ),
     limit: pageLimit,
     cursor: pageCursor,
   },
   response: endpoints,
-  respond: async (source: EndpointSource, { query }) => source.search(query),
+  respond: async (view: EndpointLookup, { query }) => view.search(query),
 })
 
 const WAIT_MAX_MS = 600_000
@@ -102,33 +120,36 @@ const getEndpoint = operation({
   summary: 'Returns one endpoint with all of its tunnels.',
   description:
     'With `wait=online`, the response is delayed until the endpoint has a tunnel, which is ' +
-      'useful in scripts that start an agent. Returns 504 after `timeout`.',
+    'useful in scripts that start an agent. Returns 504 after `timeout`.',
   params: { id: text('The endpoint ID.') },
   query: {
     tenant: mayBeEmpty(text("The endpoint's tenant.", { default: '' })),
-    wait: optional(word('What to wait for.', ['online'])),
+    wait: optional(stringEnum('What to wait for.', ['online'])),
     timeout: mayBeEmpty(text('How long to wait, at most 10m.', { default: '30s' })),
   },
   response: endpointDetail,
-  respond: async (source: EndpointSource, { params, query, signal }) => {
+  respond: async (view: EndpointLookup, { params, query, signal }) => {
     const name = { ...params, tenant: query.tenant }
     if (query.wait !== undefined) {
       const timeoutMs = parseDuration(query.timeout)
       if (timeoutMs === undefined || timeoutMs > WAIT_MAX_MS) {
         return new ApiError(400, 'timeout must be a duration of at most 10m: 30s')
       }
-      const ends = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)])
-      if (!(await source.online(name, ends))) {
-        return new ApiError(504, `${shownId(params.id)} is not online after ${query.timeout}`)
+      const waitSignal = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)])
+      if (!(await view.waitUntilOnline(name, waitSignal))) {
+        return new ApiError(
+          504,
+          `${describeEndpoint(params.id)} is not online after ${query.timeout}`,
+        )
       }
     }
-    const found = await source.get(name)
-    const advice = 'GET /api/v1/endpoints lists those that are'
-    return found ?? new ApiError(404, `${shownId(params.id)} is not connected; ${advice}`)
+    const detail = await view.get(name)
+    const hint = 'GET /api/v1/endpoints lists those that are'
+    return detail ?? new ApiError(404, `${describeEndpoint(params.id)} is not connected; ${hint}`)
   },
 })
 
-function shownId(id: string): string {
+function describeEndpoint(id: string): string {
   return `endpoint ${JSON.stringify(id.slice(0, 100))}`
 }
 

@@ -1,7 +1,7 @@
 import type { ClusterNode } from '../../../cluster/node.ts'
 import type { RouteKey } from '../../../cluster/route-key.ts'
-import type { EndpointName } from '../../admin/api/members.ts'
-import { timeText } from '../../admin/api/schema.ts'
+import type { EndpointName } from '../../admin/api/property-schemas.ts'
+import { formatTimestamp } from '../../admin/api/schema.ts'
 import type { CallHandler } from '../../rpc/call.ts'
 import { gather } from '../../rpc/gather.ts'
 import { type NodeServices, type PrimaryServices, definePrimaryFeature } from '../feature.ts'
@@ -10,12 +10,12 @@ import {
   type EndpointDocument,
   type EndpointSearch,
   type EndpointsDocument,
-  type EndpointSource,
+  type EndpointLookup,
   ENDPOINT_OPERATIONS,
 } from './endpoint-operations.ts'
-import { routeKeyOf, splitRouteKey } from '../../tenants/route-key.ts'
+import { toRouteKey, splitRouteKey } from '../../tenants/route-key.ts'
 import { EndpointHistory, type EndpointRecord } from './endpoint-history.ts'
-import { pageOf, type SortKey } from '../../rpc/page.ts'
+import { paginate, type SortKey } from '../../rpc/page.ts'
 import { HistorySync } from './history-sync.ts'
 import { ENDPOINT_CALL } from './tunnel-view.ts'
 
@@ -32,12 +32,12 @@ interface Presence {
  * The admin API's view of the cluster's endpoints. Searches read this node's local tables, so they
  * put little load on peers. Only the tunnels of a single endpoint are fetched by RPC.
  */
-class EndpointView implements EndpointSource {
+class EndpointView implements EndpointLookup {
   readonly handlers: readonly CallHandler[]
   private readonly node: NodeServices
   private readonly primary: PrimaryServices
   private readonly history: EndpointHistory
-  private readonly waiting = new Map<RouteKey, Set<() => void>>()
+  private readonly waiters = new Map<RouteKey, Set<() => void>>()
 
   constructor(node: NodeServices, primary: PrimaryServices) {
     const { config, table, calls, logger } = node
@@ -51,10 +51,10 @@ class EndpointView implements EndpointSource {
     this.history = history
     this.handlers = [sync.handler]
     table.watch({
-      nodeChanged: (other) => sync.met(other),
+      nodeChanged: (peer) => sync.onNodeChanged(peer),
       endpointChanged: (routeKey, isServed) => {
-        history.changed(routeKey, isServed, Date.now())
-        if (isServed) for (const resolve of this.waiting.get(routeKey) ?? []) resolve()
+        history.update(routeKey, isServed, Date.now())
+        if (isServed) for (const resolve of this.waiters.get(routeKey) ?? []) resolve()
       },
     })
   }
@@ -68,64 +68,67 @@ class EndpointView implements EndpointSource {
     ...page
   }: EndpointSearch): Promise<EndpointsDocument> {
     const part = q === '' ? undefined : q?.toLowerCase()
-    const labelled =
-      part === undefined ? undefined : await this.primary.features.endpointLabels?.withLabel(part)
+    const labelMatches =
+      part === undefined ? undefined : await this.primary.features.endpointLabels?.findByLabel(part)
     const matching = Array.from(this.history.records(state, Date.now())).filter(({ routeKey }) => {
       if (part === undefined && tenant === undefined && node === undefined) return true
       const { endpointId, tenantId } = splitRouteKey(routeKey)
       return (
         (part === undefined ||
           endpointId.toLowerCase().includes(part) ||
-          labelled?.has(routeKey) === true) &&
+          labelMatches?.has(routeKey) === true) &&
         (tenant === undefined || tenantId === tenant) &&
-        (node === undefined || this.isOn(node, routeKey))
+        (node === undefined || this.isOnNode(node, routeKey))
       )
     })
-    const keyOf = (record: EndpointRecord): SortKey => this.sortKey(record, sort)
-    const { items, next } = pageOf(matching, { ...page, keyOf })
+    const getKey = (record: EndpointRecord): SortKey => this.sortKey(record, sort)
+    const { items, next } = paginate(matching, { ...page, getKey })
     return {
-      endpoints: await this.documentsOf(items),
+      endpoints: await this.toDocuments(items),
       total: matching.length,
       next,
     }
   }
 
   async get({ id, tenant }: EndpointName): Promise<EndpointDetailDocument | undefined> {
-    const routeKey = routeKeyOf(tenant, id)
+    const routeKey = toRouteKey(tenant, id)
     const record = this.history.get(routeKey, Date.now())
     if (record === undefined) return undefined
-    const nodeIds = this.presenceOf(routeKey).nodes.map((node) => node.id)
+    const nodeIds = this.getPresence(routeKey).nodes.map((node) => node.id)
     const [[summary], { results, missing }] = await Promise.all([
-      this.documentsOf([record]),
+      this.toDocuments([record]),
       gather(this.node.calls, nodeIds, ENDPOINT_CALL, routeKey),
     ])
     if (summary === undefined) return undefined
     const connected = results.flat()
-    const lists = connected.map(({ network }) => network?.allow)
-    const isTold = lists.length > 0 && lists.every((allow) => allow !== undefined)
-    const told = isTold && { network: { allow: [...new Set(lists.flat())] } }
-    return { ...summary, ...told, connected, missing_nodes: missing }
+    const allowlists = connected.map(({ network }) => network?.allow)
+    const hasAllAllowlists =
+      allowlists.length > 0 && allowlists.every((allow) => allow !== undefined)
+    const networkDetails = hasAllAllowlists && {
+      network: { allow: [...new Set(allowlists.flat())] },
+    }
+    return { ...summary, ...networkDetails, connected, missing_nodes: missing }
   }
 
-  async online({ id, tenant }: EndpointName, signal: AbortSignal): Promise<boolean> {
-    const routeKey = routeKeyOf(tenant, id)
-    if (this.presenceOf(routeKey).tunnels > 0) return true
+  async waitUntilOnline({ id, tenant }: EndpointName, signal: AbortSignal): Promise<boolean> {
+    const routeKey = toRouteKey(tenant, id)
+    if (this.getPresence(routeKey).tunnels > 0) return true
     if (signal.aborted) return false
-    const waiting = this.waiting.get(routeKey) ?? new Set()
-    this.waiting.set(routeKey, waiting)
+    const waiters = this.waiters.get(routeKey) ?? new Set()
+    this.waiters.set(routeKey, waiters)
     return new Promise((resolve) => {
-      const end = (isOnline: boolean): void => {
-        waiting.delete(appeared)
-        if (waiting.size === 0) this.waiting.delete(routeKey)
+      const finish = (isOnline: boolean): void => {
+        waiters.delete(onOnline)
+        if (waiters.size === 0) this.waiters.delete(routeKey)
         resolve(isOnline)
       }
-      const appeared = (): void => end(true)
-      waiting.add(appeared)
-      signal.addEventListener('abort', () => end(false), { once: true })
+      const onOnline = (): void => finish(true)
+      waiters.add(onOnline)
+      signal.addEventListener('abort', () => finish(false), { once: true })
     })
   }
 
-  private isOn(nodeId: string, routeKey: RouteKey): boolean {
+  private isOnNode(nodeId: string, routeKey: RouteKey): boolean {
     return this.node.table.node(nodeId)?.endpoints.has(routeKey) === true
   }
 
@@ -133,12 +136,12 @@ class EndpointView implements EndpointSource {
     const { routeKey, goneSinceMs, onlineSinceMs } = record
     const { endpointId, tenantId } = splitRouteKey(routeKey)
     const name = `${endpointId}\n${tenantId}`
-    if (sort === 'tunnels') return [-this.presenceOf(routeKey).tunnels, name]
+    if (sort === 'tunnels') return [-this.getPresence(routeKey).tunnels, name]
     return [sort === 'recent' ? -(goneSinceMs ?? onlineSinceMs) : 0, name]
   }
 
-  private presenceOf(routeKey: RouteKey): Presence {
-    const nodes = this.node.table.servedBy(routeKey)
+  private getPresence(routeKey: RouteKey): Presence {
+    const nodes = this.node.table.getServingNodes(routeKey)
     const tunnels = nodes.reduce((sum, { endpoints }) => sum + (endpoints.get(routeKey) ?? 0), 0)
     return { nodes, tunnels }
   }
@@ -147,30 +150,32 @@ class EndpointView implements EndpointSource {
    * Builds the API documents. Labels are fetched last, so that all other properties are a
    * consistent snapshot.
    */
-  private async documentsOf(records: readonly EndpointRecord[]): Promise<EndpointDocument[]> {
-    const facts = records.map((record) => [record.routeKey, this.factsOf(record)] as const)
-    const labels = await this.primary.features.endpointLabels?.of(facts.map(([key]) => key))
-    return facts.map(([key, own]) =>
-      Object.assign(own, { labels: [...(labels?.get(key) ?? [])].sort() }),
+  private async toDocuments(records: readonly EndpointRecord[]): Promise<EndpointDocument[]> {
+    const snapshots = records.map((record) => [record.routeKey, this.toDocument(record)] as const)
+    const labels = await this.primary.features.endpointLabels?.getLabels(
+      snapshots.map(([key]) => key),
+    )
+    return snapshots.map(([key, document]) =>
+      Object.assign(document, { labels: [...(labels?.get(key) ?? [])].sort() }),
     )
   }
 
-  private factsOf({ routeKey, ...times }: EndpointRecord): Omit<EndpointDocument, 'labels'> {
-    const { nodes, tunnels } = this.presenceOf(routeKey)
+  private toDocument({ routeKey, ...times }: EndpointRecord): Omit<EndpointDocument, 'labels'> {
+    const { nodes, tunnels } = this.getPresence(routeKey)
     const { endpointId, tenantId } = splitRouteKey(routeKey)
     const { firstSeenMs, onlineSinceMs, goneSinceMs } = times
-    const network = this.node.table.networkOf.get(routeKey)
+    const network = this.node.table.networkByService.get(routeKey)
     return {
       id: endpointId,
       tenant_id: tenantId,
       state: goneSinceMs === undefined ? 'online' : 'gone',
       tunnels,
       nodes: nodes.map(({ id }) => id),
-      ...(this.node.table.listeners.of(routeKey)?.isNetwork === true && { network: {} }),
+      ...(this.node.table.listeners.get(routeKey)?.isNetwork === true && { network: {} }),
       ...(network !== undefined && { via: splitRouteKey(network).endpointId }),
-      first_seen: timeText(firstSeenMs),
-      online_since: timeText(onlineSinceMs),
-      ...(goneSinceMs !== undefined && { gone_since: timeText(goneSinceMs) }),
+      first_seen: formatTimestamp(firstSeenMs),
+      online_since: formatTimestamp(onlineSinceMs),
+      ...(goneSinceMs !== undefined && { gone_since: formatTimestamp(goneSinceMs) }),
     }
   }
 }

@@ -5,7 +5,7 @@ import { describeError } from '../../../std/errors.ts'
 import { defineCall, textBody, type Calls, handler } from '../../rpc/call.ts'
 import { readPages } from '../../rpc/peer-pages.ts'
 import type { EndpointHistory, EndpointRecord } from './endpoint-history.ts'
-import { pageOf } from '../../rpc/page.ts'
+import { paginate } from '../../rpc/page.ts'
 
 /** RPC that fetches the history page after a cursor, or the first page for null. */
 const HISTORY_CALL = defineCall<string | null, HistoryPage>({
@@ -18,7 +18,7 @@ const HISTORY_CALL = defineCall<string | null, HistoryPage>({
 const RECORDS_MAX = 5_000
 
 /** How many peers to sync from. More than one, because the first peer may have just started too. */
-const NODES_ASKED = 3
+const SYNC_PEERS_MAX = 3
 
 interface HistoryPage {
   readonly records: readonly EndpointRecord[]
@@ -34,21 +34,21 @@ export interface HistorySyncOptions {
 
 /** Syncs the endpoint history from peers when a node starts. */
 export class HistorySync {
-  readonly handler = handler(HISTORY_CALL, (cursor) => this.page(cursor))
+  readonly handler = handler(HISTORY_CALL, (cursor) => this.readPage(cursor))
   private readonly options: HistorySyncOptions
-  private readonly asked = new Set<string>()
+  private readonly syncedPeers = new Set<string>()
 
   constructor(options: HistorySyncOptions) {
     this.options = options
   }
 
   /** Called when a peer has joined or changed. */
-  met(node: ClusterNode): void {
+  onNodeChanged(node: ClusterNode): void {
     const { table } = this.options
     const isReady = node.status === 'reachable' && node.features.has('node-calls')
-    if (!isReady || node === table.localNode || this.asked.has(node.id)) return
-    if (this.asked.size >= NODES_ASKED) return
-    this.asked.add(node.id)
+    if (!isReady || node === table.localNode || this.syncedPeers.has(node.id)) return
+    if (this.syncedPeers.size >= SYNC_PEERS_MAX) return
+    this.syncedPeers.add(node.id)
     void this.fetch(node.id)
   }
 
@@ -63,15 +63,18 @@ export class HistorySync {
       )
     } catch (error) {
       // Free the slot, to retry with the next peer that joins or with this one when it returns.
-      this.asked.delete(nodeId)
-      logger.debug('endpoint history not synced', { 'node-id': nodeId, reason: describeError(error) })
+      this.syncedPeers.delete(nodeId)
+      logger.debug('endpoint history not synced', {
+        'node-id': nodeId,
+        reason: describeError(error),
+      })
     }
   }
 
-  private page(cursor: string | null): HistoryPage {
+  private readPage(cursor: string | null): HistoryPage {
     const records = this.options.history.records('all', Date.now())
-    const { items, next } = pageOf(records, {
-      keyOf: ({ routeKey }) => [0, routeKey],
+    const { items, next } = paginate(records, {
+      getKey: ({ routeKey }) => [0, routeKey],
       limit: RECORDS_MAX,
       cursor: cursor ?? undefined,
     })

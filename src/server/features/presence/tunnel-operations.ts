@@ -1,4 +1,4 @@
-import { missingNode, pageLimit, pageCursor } from '../../admin/api/members.ts'
+import { missingNode, pageLimit, pageCursor } from '../../admin/api/property-schemas.ts'
 import { ApiError, operation } from '../../admin/api/operation.ts'
 import {
   flag,
@@ -8,29 +8,39 @@ import {
   number,
   object,
   optional,
-  table,
+  dictionary,
   text,
   time,
-  type ValueOf,
+  type InferValue,
 } from '../../admin/api/schema.ts'
 
-const agent = object('Agent', 'The information that an agent or SDK program announces about itself.', {
-  name: text('The agent name, which defaults to its host name. Empty if none was announced.'),
-  version: text("The agent's version."),
-  platform: text('The operating system and CPU architecture.'),
-  listener_id: text('The listener ID. It is shared by all tunnels of a listener and survives reconnects.'),
-  labels: table("The labels from the agent's configuration.", text('')),
-})
-
-export const network = object('Network', 'Present if the endpoint is a network, whose agents connect to requested targets.', {
-  allow: optional(
-    list(
-      'The allowlist entries. Only included in endpoint details, and omitted if an agent ' +
-        'withholds them, does not respond, or runs 0.3.0.',
-      text(''),
+const agent = object(
+  'Agent',
+  'The information that an agent or SDK program announces about itself.',
+  {
+    name: text('The agent name, which defaults to its host name. Empty if none was announced.'),
+    version: text("The agent's version."),
+    platform: text('The operating system and CPU architecture.'),
+    listener_id: text(
+      'The listener ID. It is shared by all tunnels of a listener and survives reconnects.',
     ),
-  ),
-})
+    labels: dictionary("The labels from the agent's configuration.", text('')),
+  },
+)
+
+export const network = object(
+  'Network',
+  'Present if the endpoint is a network, whose agents connect to requested targets.',
+  {
+    allow: optional(
+      list(
+        'The allowlist entries. Only included in endpoint details, and omitted if an agent ' +
+          'withholds them, does not respond, or runs 0.3.0.',
+        text(''),
+      ),
+    ),
+  },
+)
 
 export const tunnel = object('Tunnel', 'A connection from a listener to a node.', {
   id: text('The tunnel ID, valid in API requests to any node.'),
@@ -44,10 +54,14 @@ export const tunnel = object('Tunnel', 'A connection from a listener to a node.'
   network: optional(network),
   tcp_only: optional(flag('True if the service is not an HTTP server. Omitted otherwise.')),
   connected_at: time('When the tunnel connected.'),
-  last_request_at: optional(time('When the tunnel received its last request. Omitted if it has had none.')),
+  last_request_at: optional(
+    time('When the tunnel received its last request. Omitted if it has had none.'),
+  ),
   rtt_ms: optional(
-    number('The smoothed round-trip time between the node and the agent. Omitted during the first ' +
-      'second.'),
+    number(
+      'The smoothed round-trip time between the node and the agent. Omitted during the first ' +
+        'second.',
+    ),
   ),
   in_flight: integer('The number of requests and connections in flight.'),
   requests: integer('The total number of requests and connections received.'),
@@ -55,14 +69,20 @@ export const tunnel = object('Tunnel', 'A connection from a listener to a node.'
   received_bytes: integer('Bytes received from the agent.'),
   sent_bytes: integer('Bytes sent to the agent.'),
   token_expires_at: optional(
-    time("When the tunnel's token expires. The agent renews it beforehand. Omitted if it never " +
-      'expires.'),
+    time(
+      "When the tunnel's token expires. The agent renews it beforehand. Omitted if it never " +
+        'expires.',
+    ),
   ),
-  moving: flag('Whether the tunnel is draining: the agent is replacing it, or has been asked to, while ' +
-    'in-flight requests finish.'),
+  moving: flag(
+    'Whether the tunnel is draining: the agent is replacing it, or has been asked to, while ' +
+      'in-flight requests finish.',
+  ),
   silent: optional(
-    flag('True if the agent is unresponsive: the tunnel gets no new requests, and in-flight ' +
-      'ones are stalled. Omitted otherwise.'),
+    flag(
+      'True if the agent is unresponsive: the tunnel gets no new requests, and in-flight ' +
+        'ones are stalled. Omitted otherwise.',
+    ),
   ),
 })
 
@@ -78,10 +98,10 @@ const disconnected = object('Disconnected', 'The agent has been asked to reconne
   in_flight: integer('The number of in-flight requests, which finish before the tunnel closes.'),
 })
 
-export type AgentDocument = ValueOf<typeof agent>
-export type TunnelDocument = ValueOf<typeof tunnel>
-export type TunnelsDocument = ValueOf<typeof tunnels>
-export type DisconnectedDocument = ValueOf<typeof disconnected>
+export type AgentDocument = InferValue<typeof agent>
+export type TunnelDocument = InferValue<typeof tunnel>
+export type TunnelsDocument = InferValue<typeof tunnels>
+export type DisconnectedDocument = InferValue<typeof disconnected>
 
 /** The filters and paging options of a tunnel search. */
 export interface TunnelSearch {
@@ -93,7 +113,7 @@ export interface TunnelSearch {
   readonly cursor?: string | undefined
 }
 
-export interface TunnelSource {
+export interface TunnelLookup {
   search(search: TunnelSearch): Promise<TunnelsDocument>
   /** Returns undefined if no node has the tunnel. */
   get(id: string): Promise<TunnelDocument | undefined>
@@ -110,8 +130,10 @@ const listTunnels = operation({
   query: {
     q: optional(
       mayBeEmpty(
-        text('A case-insensitive substring of the agent name, the address, a label ' +
-          '(`region=eu`) or the endpoint.'),
+        text(
+          'A case-insensitive substring of the agent name, the address, a label ' +
+            '(`region=eu`) or the endpoint.',
+        ),
       ),
     ),
     endpoint: optional(mayBeEmpty(text('Only tunnels of this endpoint.'))),
@@ -121,7 +143,7 @@ const listTunnels = operation({
     cursor: pageCursor,
   },
   response: tunnels,
-  respond: async (source: TunnelSource, { query }) => source.search(query),
+  respond: async (view: TunnelLookup, { query }) => view.search(query),
 })
 
 const params = { id: text('The tunnel ID.') }
@@ -134,8 +156,8 @@ const getTunnel = operation({
   summary: 'Returns one tunnel.',
   params,
   response: tunnel,
-  respond: async (source: TunnelSource, { params: { id } }) =>
-    (await source.get(id)) ?? unknownTunnel(id),
+  respond: async (view: TunnelLookup, { params: { id } }) =>
+    (await view.get(id)) ?? unknownTunnel(id),
 })
 
 const disconnectTunnel = operation({
@@ -146,17 +168,17 @@ const disconnectTunnel = operation({
   summary: 'Asks an agent to replace a tunnel.',
   description:
     'The agent first opens a new tunnel, to a different node if there is one. In-flight ' +
-      'requests finish, and none fail. To keep an agent from reconnecting, revoke its token or ' +
-      'block its endpoint.',
+    'requests finish, and none fail. To keep an agent from reconnecting, revoke its token or ' +
+    'block its endpoint.',
   params,
   response: disconnected,
-  respond: async (source: TunnelSource, { params: { id } }) =>
-    (await source.disconnect(id)) ?? unknownTunnel(id),
+  respond: async (view: TunnelLookup, { params: { id } }) =>
+    (await view.disconnect(id)) ?? unknownTunnel(id),
 })
 
 function unknownTunnel(id: string): ApiError {
-  const shown = JSON.stringify(id.slice(0, 100))
-  return new ApiError(404, `no tunnel ${shown}: it has closed, or its node does not respond`)
+  const quotedId = JSON.stringify(id.slice(0, 100))
+  return new ApiError(404, `no tunnel ${quotedId}: it has closed, or its node does not respond`)
 }
 
 export const TUNNEL_OPERATIONS = [listTunnels, getTunnel, disconnectTunnel] as const

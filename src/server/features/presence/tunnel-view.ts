@@ -1,8 +1,8 @@
 import { UNANNOUNCED } from '../../../protocol/agent-announcement.ts'
 import { asRouteKey } from '../../../cluster/route-key.ts'
-import { shaped } from '../../../std/shape.ts'
+import { shapeValidator } from '../../../std/shape.ts'
 import { compareCodeUnits } from '../../../std/natural-order.ts'
-import { timeText } from '../../admin/api/schema.ts'
+import { formatTimestamp } from '../../admin/api/schema.ts'
 import { defineCall, textBody, handler, type Call } from '../../rpc/call.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import {
@@ -10,18 +10,18 @@ import {
   type TunnelDocument,
   type TunnelSearch,
   type TunnelsDocument,
-  type TunnelSource,
+  type TunnelLookup,
   TUNNEL_OPERATIONS,
 } from './tunnel-operations.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 import type { Tunnel } from '../../tunnels/tunnel.ts'
 import { askNetwork } from '../../upstreams/ask-network.ts'
 import { gather, reachableIds } from '../../rpc/gather.ts'
-import { pageOf, type SortKey } from '../../rpc/page.ts'
+import { paginate, type SortKey } from '../../rpc/page.ts'
 
 const SEARCH_CALL = defineCall<TunnelSearch, LocalSearch>({
   name: 'tunnels',
-  parse: shaped({
+  parse: shapeValidator({
     endpoint: 'text?',
     tenant: 'text?',
     q: 'text?',
@@ -61,7 +61,7 @@ const SEPARATOR = '.'
  * Each node applies the cursor itself, so all nodes must use the same sort order, whatever their
  * release.
  */
-const ORDER = { compareTexts: compareCodeUnits }
+const SORT_OPTIONS = { compareStrings: compareCodeUnits }
 
 /** The search results from one node. */
 interface LocalSearch {
@@ -73,12 +73,12 @@ interface LocalSearch {
  * The admin API's view of the tunnels of all nodes. Each node knows only its local tunnels and is
  * queried by RPC, so no tunnel details have to be gossiped.
  */
-class TunnelView implements TunnelSource {
+class TunnelView implements TunnelLookup {
   readonly handlers = [
-    handler(SEARCH_CALL, (search) => this.searchHere(search)),
-    handler(ENDPOINT_CALL, async (routeKey) => this.endpointHere(routeKey)),
-    handler(GET_CALL, (id) => this.documentHere(id)),
-    handler(DISCONNECT_CALL, (id) => this.disconnectHere(id)),
+    handler(SEARCH_CALL, (search) => this.searchLocal(search)),
+    handler(ENDPOINT_CALL, async (routeKey) => this.listLocalByEndpoint(routeKey)),
+    handler(GET_CALL, (id) => this.getLocal(id)),
+    handler(DISCONNECT_CALL, (id) => this.disconnectLocal(id)),
   ]
   private readonly node: NodeServices
 
@@ -88,29 +88,36 @@ class TunnelView implements TunnelSource {
 
   async search(search: TunnelSearch): Promise<TunnelsDocument> {
     const { table, calls } = this.node
-    const found = await gather(calls, reachableIds(table, search.node), SEARCH_CALL, search)
-    const page = pageOf(
-      found.results.flatMap(({ tunnels }) => tunnels),
-      { ...search, ...ORDER, keyOf: ({ endpoint_id: endpointId, id }) => sortKey(endpointId, id) },
+    const gathered = await gather(calls, reachableIds(table, search.node), SEARCH_CALL, search)
+    const page = paginate(
+      gathered.results.flatMap(({ tunnels }) => tunnels),
+      {
+        ...search,
+        ...SORT_OPTIONS,
+        getKey: ({ endpoint_id: endpointId, id }) => sortKey(endpointId, id),
+      },
     )
     return {
       tunnels: page.items,
-      total: found.results.reduce((sum, { total }) => sum + total, 0),
+      total: gathered.results.reduce((sum, { total }) => sum + total, 0),
       next: page.next,
-      missing_nodes: found.missing,
+      missing_nodes: gathered.missing,
     }
   }
 
   async get(id: string): Promise<TunnelDocument | undefined> {
-    return this.ask(id, GET_CALL)
+    return this.callOwner(id, GET_CALL)
   }
 
   async disconnect(id: string): Promise<DisconnectedDocument | undefined> {
-    return this.ask(id, DISCONNECT_CALL)
+    return this.callOwner(id, DISCONNECT_CALL)
   }
 
   /** Calls the node that has the tunnel. Returns undefined if that node is not reachable. */
-  private async ask<Result>(id: string, call: Call<string, Result>): Promise<Result | undefined> {
+  private async callOwner<Result>(
+    id: string,
+    call: Call<string, Result>,
+  ): Promise<Result | undefined> {
     const { calls, table } = this.node
     const nodeId = id.slice(0, Math.max(0, id.lastIndexOf(SEPARATOR)))
     if (table.node(nodeId)?.status !== 'reachable') return undefined
@@ -121,30 +128,31 @@ class TunnelView implements TunnelSource {
    * Searches the local tunnels. Builds documents only for the requested page, since a node may have
    * thousands of tunnels.
    */
-  private searchHere(search: TunnelSearch): LocalSearch {
+  private searchLocal(search: TunnelSearch): LocalSearch {
     const q = search.q?.toLowerCase()
     const matching = Array.from(this.node.upstream.tunnels.all()).filter(
       (tunnel) =>
-        (search.endpoint === undefined || endpointIdOf(tunnel) === search.endpoint) &&
+        (search.endpoint === undefined || getEndpointId(tunnel) === search.endpoint) &&
         (search.tenant === undefined || tunnel.tenantId === search.tenant) &&
-        (q === undefined || textsOf(tunnel).some((text) => text.toLowerCase().includes(q))),
+        (q === undefined ||
+          getSearchableStrings(tunnel).some((text) => text.toLowerCase().includes(q))),
     )
-    const { items } = pageOf(matching, {
+    const { items } = paginate(matching, {
       ...search,
-      ...ORDER,
+      ...SORT_OPTIONS,
       // Return one extra item, so that the caller can tell whether there is a next page.
       limit: search.limit + 1,
-      keyOf: (tunnel) => sortKey(endpointIdOf(tunnel), this.idOf(tunnel)),
+      getKey: (tunnel) => sortKey(getEndpointId(tunnel), this.getTunnelId(tunnel)),
     })
-    return { tunnels: items.map((tunnel) => this.documentOf(tunnel)), total: matching.length }
+    return { tunnels: items.map((tunnel) => this.toDocument(tunnel)), total: matching.length }
   }
 
-  private async endpointHere(routeKey: string): Promise<readonly TunnelDocument[]> {
-    const carrier = this.node.table.networkOf.get(asRouteKey(routeKey))
+  private async listLocalByEndpoint(routeKey: string): Promise<readonly TunnelDocument[]> {
+    const networkKey = this.node.table.networkByService.get(asRouteKey(routeKey))
     const documents = Array.from(this.node.upstream.tunnels.all())
-      .filter((tunnel) => tunnel.routeKey === routeKey || tunnel.routeKey === carrier)
+      .filter((tunnel) => tunnel.routeKey === routeKey || tunnel.routeKey === networkKey)
       .map(async (tunnel) => {
-        const document = this.documentOf(tunnel)
+        const document = this.toDocument(tunnel)
         if (tunnel.routeKey !== routeKey) return document
         // Query the agent every time, so that the allowlist is never stale.
         const { allow } = (await askNetwork(tunnel, { wantsList: true, services: [] })) ?? {}
@@ -153,12 +161,12 @@ class TunnelView implements TunnelSource {
     return Promise.all(documents)
   }
 
-  private documentHere(id: string): TunnelDocument | undefined {
+  private getLocal(id: string): TunnelDocument | undefined {
     const tunnel = this.find(id)
-    return tunnel === undefined ? undefined : this.documentOf(tunnel)
+    return tunnel === undefined ? undefined : this.toDocument(tunnel)
   }
 
-  private disconnectHere(id: string): DisconnectedDocument | undefined {
+  private disconnectLocal(id: string): DisconnectedDocument | undefined {
     const tunnel = this.find(id)
     if (tunnel === undefined) return undefined
     this.node.upstream.tunnels.redial({ reason: 'operator-asks', tunnel })
@@ -171,32 +179,34 @@ class TunnelView implements TunnelSource {
     return undefined
   }
 
-  private idOf(tunnel: Tunnel): string {
+  private getTunnelId(tunnel: Tunnel): string {
     return this.node.table.localNode.id + SEPARATOR + tunnel.id
   }
 
-  private documentOf(tunnel: Tunnel): TunnelDocument {
+  private toDocument(tunnel: Tunnel): TunnelDocument {
     const { agent, tokenExpiresAtMs } = tunnel
-    const record = tunnel.record()
+    const record = tunnel.stats()
     const { rttMs, lastRequestAtMs } = record
     return {
-      id: this.idOf(tunnel),
+      id: this.getTunnelId(tunnel),
       node_id: this.node.table.localNode.id,
-      endpoint_id: endpointIdOf(tunnel),
+      endpoint_id: getEndpointId(tunnel),
       tenant_id: tunnel.tenantId,
       remote_addr: tunnel.remoteAddress,
-      ...(agent !== UNANNOUNCED && { agent: agentOf(tunnel) }),
+      ...(agent !== UNANNOUNCED && { agent: toAgentDocument(tunnel) }),
       ...(tunnel.dialsTargets && { network: {} }),
       ...(agent.features.has('tcp-only') && { tcp_only: true }),
-      connected_at: timeText(record.connectedAtMs),
-      ...(lastRequestAtMs !== undefined && { last_request_at: timeText(lastRequestAtMs) }),
+      connected_at: formatTimestamp(record.connectedAtMs),
+      ...(lastRequestAtMs !== undefined && { last_request_at: formatTimestamp(lastRequestAtMs) }),
       ...(rttMs !== undefined && { rtt_ms: Math.round(rttMs * 10) / 10 }),
       in_flight: tunnel.streamCount,
       requests: record.requests,
       declined: record.declined,
       received_bytes: record.receivedBytes,
       sent_bytes: record.sentBytes,
-      ...(Number.isFinite(tokenExpiresAtMs) && { token_expires_at: timeText(tokenExpiresAtMs) }),
+      ...(Number.isFinite(tokenExpiresAtMs) && {
+        token_expires_at: formatTimestamp(tokenExpiresAtMs),
+      }),
       moving: tunnel.isLeaving || tunnel.hasLeft,
       ...(tunnel.isSilent && { silent: true }),
     }
@@ -208,19 +218,19 @@ export const tunnelList = defineFeature({
   build: (node) => new TunnelView(node),
 })
 
-function agentOf({ agent }: Tunnel): NonNullable<TunnelDocument['agent']> {
+function toAgentDocument({ agent }: Tunnel): NonNullable<TunnelDocument['agent']> {
   const { name, version, platform, listenerId, labels } = agent
   return { name, version, platform, listener_id: listenerId, labels: Object.fromEntries(labels) }
 }
 
 /** Returns the strings that a search matches against. */
-function textsOf(tunnel: Tunnel): string[] {
+function getSearchableStrings(tunnel: Tunnel): string[] {
   const { agent, remoteAddress } = tunnel
   const labels = Array.from(agent.labels, ([name, value]) => `${name}=${value}`)
-  return [endpointIdOf(tunnel), remoteAddress, agent.name, ...labels]
+  return [getEndpointId(tunnel), remoteAddress, agent.name, ...labels]
 }
 
-function endpointIdOf({ routeKey }: Tunnel): string {
+function getEndpointId({ routeKey }: Tunnel): string {
   return splitRouteKey(routeKey).endpointId
 }
 

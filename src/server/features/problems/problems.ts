@@ -1,11 +1,11 @@
 import { SYSTEM_TIMERS } from '../../../net/loop/timers.ts'
 import { errorCode, toError } from '../../../std/errors.ts'
-import { shaped } from '../../../std/shape.ts'
-import { missingNode } from '../../admin/api/members.ts'
+import { shapeValidator } from '../../../std/shape.ts'
+import { missingNode } from '../../admin/api/property-schemas.ts'
 import { operation } from '../../admin/api/operation.ts'
-import { list, object, text, time, type ValueOf } from '../../admin/api/schema.ts'
+import { list, object, text, time, type InferValue } from '../../admin/api/schema.ts'
 import { type Calls, defineCall, handler, noBody } from '../../rpc/call.ts'
-import { PROBLEM_CODES, reportOf } from '../../problems/problem-list.ts'
+import { PROBLEM_CODES, toProblemReport } from '../../problems/problem-list.ts'
 import { definePrimaryFeature, type NodeServices } from '../feature.ts'
 
 /** How often the node checks for raised or cleared problems. */
@@ -14,7 +14,9 @@ const TICK_MS = 1_000
 const problem = object('Problem', 'A current problem on a node.', {
   node_id: text('The node ID.'),
   code: text('The kind of problem, such as `disk-unwritable`. Later releases may add codes.'),
-  subject: text('Distinguishes problems with the same code, for example by rule name. Usually empty.'),
+  subject: text(
+    'Distinguishes problems with the same code, for example by rule name. Usually empty.',
+  ),
   text: text('A description of the problem. The wording may change.'),
   remedy: text('How an operator can fix the problem.'),
   since: time('When the node detected the problem, by its own clock.'),
@@ -28,8 +30,8 @@ const problemList = object('Problems', "The cluster's current problems.", {
   ),
 })
 
-export type ProblemDocument = ValueOf<typeof problem>
-export type ProblemsDocument = ValueOf<typeof problemList>
+export type ProblemDocument = InferValue<typeof problem>
+export type ProblemsDocument = InferValue<typeof problemList>
 
 const PROBLEMS_CALL = defineCall<null, unknown>({
   name: 'problems',
@@ -48,7 +50,7 @@ const listProblems = operation({
   respond: async ({ table, calls }: Pick<NodeServices, 'table' | 'calls'>) => {
     // Include unreachable nodes, so that the response lists them as missing.
     const nodes = Array.from(table.nodes()).filter(({ status }) => status !== 'left')
-    const parts = await Promise.all(nodes.map(async ({ id }) => ask(calls, id)))
+    const parts = await Promise.all(nodes.map(async ({ id }) => fetchProblems(calls, id)))
     return {
       problems: parts.flatMap((part) => part.problems),
       missing_nodes: parts.flatMap((part) => part.missing_nodes),
@@ -62,17 +64,17 @@ export const problems = definePrimaryFeature({
   build: ({ nodeId, table, calls, events, logger, metrics }, primary) => {
     const log = logger.child('problems')
     metrics.gauge('piko_problem', '1 while the node has a problem with this code, else 0.', () => {
-      const now = new Set<string>(primary.problems.current().map(({ code }) => code))
+      const activeCodes = new Set<string>(primary.problems.current().map(({ code }) => code))
       const codes = Object.keys(PROBLEM_CODES)
-      return codes.map((code) => ({ labels: { code }, value: Number(now.has(code)) }))
+      return codes.map((code) => ({ labels: { code }, value: Number(activeCodes.has(code)) }))
     })
-    const tell = (): void => {
+    const reportChanges = (): void => {
       const { cleared, raised } = primary.problems.takeChanges()
-      for (const data of cleared.map(reportOf)) {
+      for (const data of cleared.map(toProblemReport)) {
         log.info('problem cleared', { ...data })
         events.emit({ type: 'problem.cleared', subject: nodeId, data: { ...data } })
       }
-      for (const data of raised.map(reportOf)) {
+      for (const data of raised.map(toProblemReport)) {
         log.warn('problem raised', { ...data })
         events.emit({ type: 'problem.raised', subject: nodeId, data: { ...data } })
       }
@@ -80,11 +82,11 @@ export const problems = definePrimaryFeature({
     // Report only while serving, since a node that is joining or leaving is expected to lack peers
     // and stores.
     let isServing = false
-    const stop = SYSTEM_TIMERS.every(TICK_MS, () => isServing && tell())
+    const stop = SYSTEM_TIMERS.every(TICK_MS, () => isServing && reportChanges())
     return {
       table,
       calls,
-      handlers: [handler(PROBLEMS_CALL, () => primary.problems.current().map(reportOf))],
+      handlers: [handler(PROBLEMS_CALL, () => primary.problems.current().map(toProblemReport))],
       start: async () => void (isServing = true),
       leave: stop,
       close: stop,
@@ -92,7 +94,7 @@ export const problems = definePrimaryFeature({
   },
 })
 
-const parseReport = shaped({
+const parseReport = shapeValidator({
   code: 'text',
   subject: 'text',
   text: 'text',
@@ -101,11 +103,11 @@ const parseReport = shaped({
 })
 
 /** Fetches one node's problems. Never rejects. */
-async function ask(calls: Calls, id: string): Promise<ProblemsDocument> {
+async function fetchProblems(calls: Calls, id: string): Promise<ProblemsDocument> {
   const missing = (error: string) => ({ problems: [], missing_nodes: [{ id, error }] })
   try {
-    const sent = await calls.call(id, PROBLEMS_CALL, null)
-    const reports = Array.isArray(sent) ? sent.map(parseReport) : [undefined]
+    const response = await calls.call(id, PROBLEMS_CALL, null)
+    const reports = Array.isArray(response) ? response.map(parseReport) : [undefined]
     if (!reports.every((report) => report !== undefined)) return missing('its list is malformed')
     const documents = reports.map(({ code, subject, remedy, since, ...report }) => {
       return { node_id: id, code, subject, text: report.text, remedy, since }

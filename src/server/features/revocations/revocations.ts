@@ -1,6 +1,6 @@
 import { revocationKey } from '../../../auth/revoked-tokens.ts'
-import { shaped } from '../../../std/shape.ts'
-import { WRITTEN, unknownTenant } from '../../admin/api/members.ts'
+import { shapeValidator } from '../../../std/shape.ts'
+import { WRITE_RESULT_PROPERTIES, unknownTenantError } from '../../admin/api/property-schemas.ts'
 import { operation, ApiError } from '../../admin/api/operation.ts'
 import {
   integer,
@@ -10,8 +10,8 @@ import {
   optional,
   text,
   time,
-  timeText,
-  type ValueOf,
+  formatTimestamp,
+  type InferValue,
 } from '../../admin/api/schema.ts'
 import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
@@ -21,16 +21,22 @@ import { RevokedConnections } from './revoked-connections.ts'
 /** Rejects matching tokens that were issued up to `sinceMs`. Keyed by `revocationKey`. */
 const REVOCATION = defineRecordKind({
   name: 'revocation',
-  parse: shaped({ sinceMs: 'integer' }),
+  parse: shapeValidator({ sinceMs: 'integer' }),
   budget: 250_000,
-  takesAccessAway: true,
+  revokesAccess: true,
 })
 
-const revocation = object('Revocation', 'A revocation of one or more tokens, enforced by all nodes.', {
-  id: text('The revocation ID: `sub:device-1`, or `acme/sub:device-1` within a tenant.'),
-  since: time('When the tokens were revoked. Tokens issued to the subject after this time are valid.'),
-  expires_at: optional(time('When the revocation expires. Omitted if it never does.')),
-})
+const revocation = object(
+  'Revocation',
+  'A revocation of one or more tokens, enforced by all nodes.',
+  {
+    id: text('The revocation ID: `sub:device-1`, or `acme/sub:device-1` within a tenant.'),
+    since: time(
+      'When the tokens were revoked. Tokens issued to the subject after this time are valid.',
+    ),
+    expires_at: optional(time('When the revocation expires. Omitted if it never does.')),
+  },
+)
 
 const revocationList = object('Revocations', 'The revoked tokens.', {
   revocations: list('The revocations.', revocation),
@@ -42,19 +48,22 @@ const revoked = object('Revoked', 'The tokens are revoked.', {
   tcp_connections: integer('The number of client TCP connections closed.'),
   websockets: integer('The number of client WebSockets and other upgraded connections closed.'),
   streams: integer('The number of streaming responses and uploads aborted.'),
-  ...WRITTEN,
+  ...WRITE_RESULT_PROPERTIES,
 })
 
-const restored = object('Restored', 'The tokens are valid again.', WRITTEN)
+const restored = object('Restored', 'The tokens are valid again.', WRITE_RESULT_PROPERTIES)
 
 const request = object('RevokeRequest', 'The tokens to revoke. Set either `jti` or `sub`.', {
   jti: optional(nonEmpty(text('The ID of a single token (its `jti` claim).', { maxLength: 255 }))),
   sub: optional(
     nonEmpty(
-      text('Revokes all tokens and sessions issued so far to this subject (`sub` claim), email ' +
-        'address or name.', {
-        maxLength: 255,
-      }),
+      text(
+        'Revokes all tokens and sessions issued so far to this subject (`sub` claim), email ' +
+          'address or name.',
+        {
+          maxLength: 255,
+        },
+      ),
     ),
   ),
   tenant: optional(
@@ -65,10 +74,10 @@ const request = object('RevokeRequest', 'The tokens to revoke. Set either `jti` 
   ),
 })
 
-export type RevocationDocument = ValueOf<typeof revocation>
-export type RevocationsDocument = ValueOf<typeof revocationList>
+export type RevocationDocument = InferValue<typeof revocation>
+export type RevocationsDocument = InferValue<typeof revocationList>
 
-type Source = Pick<NodeServices, 'records' | 'tenants' | 'events' | 'authentication'> & {
+type RevocationContext = Pick<NodeServices, 'records' | 'tenants' | 'events' | 'authentication'> & {
   readonly connections: RevokedConnections
 }
 
@@ -79,11 +88,11 @@ const listRevocations = operation({
   scope: 'read',
   summary: 'Lists the token revocations.',
   response: revocationList,
-  respond: ({ records }: Source) => ({
+  respond: ({ records }: RevocationContext) => ({
     revocations: records.list(REVOCATION).map(({ key, value, expiresAtMs }) => ({
       id: key,
-      since: timeText(value.sinceMs),
-      expires_at: expiresAtMs === undefined ? undefined : timeText(expiresAtMs),
+      since: formatTimestamp(value.sinceMs),
+      expires_at: expiresAtMs === undefined ? undefined : formatTimestamp(expiresAtMs),
     })),
   }),
 })
@@ -96,7 +105,7 @@ const revokeTokens = operation({
   summary: 'Revokes a token, or all tokens of a subject.',
   description:
     'Within 2 s, all nodes reject the tokens on every port, and close the tunnels, TCP ' +
-      'connections, WebSockets and streaming responses that were opened with them.',
+    'connections, WebSockets and streaming responses that were opened with them.',
   body: request,
   auditFields: ({ jti, sub, tenant }) => ({
     ...(jti !== undefined && { 'revoked-jti': jti }),
@@ -104,27 +113,27 @@ const revokeTokens = operation({
     ...(tenant !== undefined && { 'revoked-tenant': tenant }),
   }),
   response: revoked,
-  respond: async (source: Source, { body }) => {
-    const { records, tenants, events, authentication, connections } = source
-    const { jti, sub, tenant: tenantId = '', expires_at: end } = body
+  respond: async (context: RevocationContext, { body }) => {
+    const { records, tenants, events, authentication, connections } = context
+    const { jti, sub, tenant: tenantId = '', expires_at: expiresAt } = body
     const value = jti ?? sub ?? ''
     if ((jti === undefined) === (sub === undefined) || value === '') {
       return new ApiError(400, 'the body needs either jti or sub')
     }
-    const expiresAtMs = end === undefined ? undefined : parseTime(end)
-    const { earliestMs, latestMs } = await records.time()
+    const expiresAtMs = expiresAt === undefined ? undefined : parseTime(expiresAt)
+    const { earliestMs, latestMs } = await records.getClusterTime()
     if (expiresAtMs !== undefined && !(expiresAtMs > earliestMs)) {
       return new ApiError(400, 'expires_at must be a time to come: such tokens have expired')
     }
     const claim = jti === undefined ? 'sub' : 'jti'
-    if (tenantId !== '' && tenants.get(tenantId) === undefined) return unknownTenant(tenantId)
+    if (tenantId !== '' && tenants.get(tenantId) === undefined) return unknownTenantError(tenantId)
     const id = revocationKey({ claim, value, tenantId })
     // An expired token is still accepted during the leeway, so the revocation must last that much
     // longer.
-    const untilMs = expiresAtMs && expiresAtMs + Math.ceil(authentication.leewayMs)
-    const written = await records.put(REVOCATION, id, { sinceMs: latestMs }, untilMs)
+    const recordExpiresAtMs = expiresAtMs && expiresAtMs + Math.ceil(authentication.leewayMs)
+    const written = await records.put(REVOCATION, id, { sinceMs: latestMs }, recordExpiresAtMs)
     events.emit({ type: 'token.revoked', subject: value, tenantId, data: { claim } })
-    const { ended, missing } = await connections.ofCluster(id, written.missing_nodes ?? [])
+    const { ended, missing } = await connections.countClusterWide(id, written.missing_nodes ?? [])
     return { id, ...ended, ...written, ...(missing.length > 0 && { missing_nodes: missing }) }
   },
 })
@@ -137,7 +146,7 @@ const restoreTokens = operation({
   summary: 'Undoes a revocation.',
   params: { id: text('The revocation ID.') },
   response: restored,
-  respond: async ({ records }: Source, { params: { id } }) =>
+  respond: async ({ records }: RevocationContext, { params: { id } }) =>
     records.get(REVOCATION, id) === undefined
       ? new ApiError(404, 'no such revocation; GET /api/v1/tokens/revocations lists all')
       : records.delete(REVOCATION, id),
@@ -164,7 +173,7 @@ export const revocations = defineFeature({
           if (record === undefined) return authentication.revoked.delete(id)
           const { value, expiresAtMs = Number.POSITIVE_INFINITY } = record
           authentication.revoked.set(id, { issuedUntilMs: value.sinceMs, expiresAtMs })
-          return connections.revoked(id)
+          return connections.onRevoked(id)
         }),
       ],
     }

@@ -10,7 +10,7 @@ import type { NodeServices } from '../feature.ts'
  * The number of connections of each kind that a revocation has closed, using the API's property
  * names.
  */
-export interface Ended {
+export interface ClosedCounts {
   tunnels: number
   tcp_connections: number
   websockets: number
@@ -21,49 +21,58 @@ export interface Ended {
  * RPC that returns what the revocation with this ID has closed on a node. 0.3.0 nodes omit
  * `streams`.
  */
-const ENDED_CALL = defineCall<string, Partial<Ended>>({
+const CLOSED_COUNTS_CALL = defineCall<string, Partial<ClosedCounts>>({
   name: 'revocation-ended',
   parse: textBody,
-  merge: sum,
+  merge: sumCounts,
 })
 
 /** Counts are queried right after their revocation, so only the most recent need to be kept. */
 const COUNTS_MAX = 1_000
 
-const BY_SUB = 'it runs an earlier release, which compares an address with the claim sub only'
+const SUB_ONLY_WARNING =
+  'it runs an earlier release, which compares an address with the claim sub only'
 
-const COUNTED_AS = { tcp: 'tcp_connections', websocket: 'websockets', request: 'streams' } as const
+const COUNTER_BY_KIND = {
+  tcp: 'tcp_connections',
+  websocket: 'websockets',
+  request: 'streams',
+} as const
 
 /**
  * Closes this process's connections that were opened with revoked tokens, and counts them per
  * revocation.
  */
 export class RevokedConnections {
-  readonly handler = handler(ENDED_CALL, (id) => this.counts.get(id) ?? sum([]))
+  readonly handler = handler(CLOSED_COUNTS_CALL, (id) => this.counts.get(id) ?? sumCounts([]))
   private readonly node: NodeServices
-  private readonly counts = new BoundedMap<string, Ended>(COUNTS_MAX)
+  private readonly counts = new BoundedMap<string, ClosedCounts>(COUNTS_MAX)
   /** Tunnels already counted. A tunnel stays listed until its connection has fully closed. */
-  private readonly endedTunnels = new WeakSet<object>()
+  private readonly closedTunnels = new WeakSet<object>()
 
-  private readonly review = oncePerMicrotask(() => {
+  private readonly closeRevoked = oncePerMicrotask(() => {
     const { openConnections, upstream, logger } = this.node
-    const ended = sum([])
+    const ended = sumCounts([])
     // Handle client connections first, because closing a tunnel also closes the connections on it.
-    for (const { check, kind } of openConnections.review()) {
+    for (const { check, kind } of openConnections.reevaluate()) {
       // A TLS passthrough connection has no token.
       if (kind === 'tls') continue
       const { request, tenantId } = check
-      this.count({ grant: request.caller ?? request.grant, tenantId }, COUNTED_AS[kind], ended)
+      this.countIfRevoked(
+        { grant: request.caller ?? request.grant, tenantId },
+        COUNTER_BY_KIND[kind],
+        ended,
+      )
     }
     for (const tunnel of Array.from(upstream.tunnels.all())) {
-      if (this.endedTunnels.has(tunnel) || !this.count(tunnel, 'tunnels', ended)) continue
-      this.endedTunnels.add(tunnel)
+      if (this.closedTunnels.has(tunnel) || !this.countIfRevoked(tunnel, 'tunnels', ended)) continue
+      this.closedTunnels.add(tunnel)
       tunnel.end()
     }
     const { tunnels, tcp_connections: tcp, websockets, streams } = ended
     if (tunnels + tcp + websockets + streams === 0) return
-    const about = { tunnels, 'tcp-connections': tcp, websockets, streams }
-    logger.child('auth').info('ended connections of revoked tokens', about)
+    const logFields = { tunnels, 'tcp-connections': tcp, websockets, streams }
+    logger.child('auth').info('ended connections of revoked tokens', logFields)
   })
 
   constructor(node: NodeServices) {
@@ -71,49 +80,54 @@ export class RevokedConnections {
   }
 
   /** Called when a revocation is created or repeated. */
-  revoked(id: string): void {
+  onRevoked(id: string): void {
     this.counts.delete(id)
     this.node.openConnections.changed()
-    this.review()
+    this.closeRevoked()
   }
 
   /**
    * Sums what the revocation has closed on all nodes, except for `unsyncedNodes`, which have not
    * received it yet.
    */
-  async ofCluster(
+  async countClusterWide(
     id: string,
-    without: readonly MissingNode[],
-  ): Promise<{ ended: Ended; missing: readonly MissingNode[] }> {
+    unsyncedNodes: readonly MissingNode[],
+  ): Promise<{ ended: ClosedCounts; missing: readonly MissingNode[] }> {
     const { calls, table } = this.node
-    const nodeIds = reachableIds(table).filter((node) => !without.some((not) => not.id === node))
-    const results: Partial<Ended>[] = []
-    const missing = [...without]
-    const ask = async (node: string): Promise<void> => {
-      const ended = await calls.call(node, ENDED_CALL, id)
+    const nodeIds = reachableIds(table).filter(
+      (node) => !unsyncedNodes.some((unsynced) => unsynced.id === node),
+    )
+    const results: Partial<ClosedCounts>[] = []
+    const missing = [...unsyncedNodes]
+    const fetchCounts = async (node: string): Promise<void> => {
+      const ended = await calls.call(node, CLOSED_COUNTS_CALL, id)
       results.push(ended)
-      if (ended.streams === undefined && id.includes('@')) missing.push({ id: node, error: BY_SUB })
+      if (ended.streams === undefined && id.includes('@'))
+        missing.push({ id: node, error: SUB_ONLY_WARNING })
     }
-    const uncounted = (node: string, error: unknown): void =>
+    const markMissing = (node: string, error: unknown): void =>
       void missing.push({
         id: node,
         error: `it may keep open connections: ${toError(error).message}`,
       })
     await Promise.all(
-      nodeIds.map(async (node) => ask(node).catch((error: unknown) => uncounted(node, error))),
+      nodeIds.map(async (node) =>
+        fetchCounts(node).catch((error: unknown) => markMissing(node, error)),
+      ),
     )
-    return { ended: sum(results), missing }
+    return { ended: sumCounts(results), missing }
   }
 
   /** Counts a connection if its token is revoked, and returns whether it is. */
-  private count(
+  private countIfRevoked(
     { grant, tenantId }: { readonly grant: Revocable | undefined; readonly tenantId: string },
-    kind: keyof Ended,
-    total: Ended,
+    kind: keyof ClosedCounts,
+    total: ClosedCounts,
   ): boolean {
-    const id = grant && this.node.authentication.revoked.keyOf(grant, tenantId)
+    const id = grant && this.node.authentication.revoked.findRevocationKey(grant, tenantId)
     if (id === undefined) return false
-    const counts = this.counts.get(id) ?? sum([])
+    const counts = this.counts.get(id) ?? sumCounts([])
     counts[kind] += 1
     total[kind] += 1
     this.counts.set(id, counts)
@@ -121,9 +135,9 @@ export class RevokedConnections {
   }
 }
 
-function sum(parts: readonly Partial<Ended>[]): Ended {
-  const total = (kind: keyof Ended): number =>
-    parts.reduce((all, part) => all + (part[kind] ?? 0), 0)
+function sumCounts(parts: readonly Partial<ClosedCounts>[]): ClosedCounts {
+  const total = (kind: keyof ClosedCounts): number =>
+    parts.reduce((subtotal, part) => subtotal + (part[kind] ?? 0), 0)
   return {
     tunnels: total('tunnels'),
     tcp_connections: total('tcp_connections'),

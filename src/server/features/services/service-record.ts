@@ -1,6 +1,6 @@
 import { parseTarget } from '../../../protocol/target.ts'
 import { asRouteKey } from '../../../cluster/route-key.ts'
-import { shaped } from '../../../std/shape.ts'
+import { shapeValidator } from '../../../std/shape.ts'
 import { defineRecordKind } from '../../records/record-kind.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
 
@@ -26,13 +26,13 @@ export interface Service {
  * without TLS. No endpoint ID contains a control character, so such a node finds no network and
  * sends nothing.
  */
-export const HTTPS_MARK = '\u001e'
+export const HTTPS_MARKER = '\u001e'
 
-export function viaOf({ via }: Service): string {
-  return via.replace(HTTPS_MARK, '')
+export function getNetworkId({ via }: Service): string {
+  return via.replace(HTTPS_MARKER, '')
 }
 
-export function protocolOf({ protocol }: Service): 'http' | 'https' | 'tcp' {
+export function getProtocol({ protocol }: Service): 'http' | 'https' | 'tcp' {
   return protocol === 'http' || protocol === 'https' ? protocol : 'tcp'
 }
 
@@ -40,7 +40,7 @@ export function protocolOf({ protocol }: Service): 'http' | 'https' | 'tcp' {
  * Returns the effective `host` setting. It defaults to `rewrite` for https, since a TLS server
  * expects the name in its certificate rather than the endpoint's name.
  */
-export function hostOf({ protocol, host }: Service): string {
+export function getHostSetting({ protocol, host }: Service): string {
   return host ?? (protocol === 'https' ? 'rewrite' : 'preserve')
 }
 
@@ -48,10 +48,10 @@ export function hostOf({ protocol, host }: Service): string {
  * Whether the agent has to parse the HTTP requests, which 0.3.0 agents and nodes do not support.
  */
 export function needsHttp(service: Service): boolean {
-  return service.protocol === 'https' || hostOf(service) !== 'preserve'
+  return service.protocol === 'https' || getHostSetting(service) !== 'preserve'
 }
 
-const shape = shaped({
+const parseShape = shapeValidator({
   via: 'text',
   target: 'text',
   protocol: 'text',
@@ -66,9 +66,9 @@ const shape = shaped({
 export const SERVICE = defineRecordKind<Service>({
   name: 'service',
   parse: (value) => {
-    const service = shape(value)
+    const service = parseShape(value)
     return service && parseTarget(service.target) && service
   },
   budget: 100_000,
-  tenantOf: (key) => splitRouteKey(asRouteKey(key)).tenantId,
+  getTenantId: (key) => splitRouteKey(asRouteKey(key)).tenantId,
 })

@@ -1,5 +1,5 @@
-import { QUESTION_SERVICES_MAX } from '../../../protocol/network-header.ts'
-import { plainReason } from '../../../protocol/service-failure.ts'
+import { QUERY_SERVICES_MAX } from '../../../protocol/network-header.ts'
+import { sanitizeReason } from '../../../protocol/service-failure.ts'
 import { asRouteKey, type RouteKey } from '../../../cluster/route-key.ts'
 import { defineCall, handler, type CallHandler } from '../../rpc/call.ts'
 import { gather } from '../../rpc/gather.ts'
@@ -9,14 +9,14 @@ import type { NodeServices } from '../feature.ts'
 import type { ServiceEntry, ServiceUpstreams } from './service-upstreams.ts'
 
 /** One agent's probe result for one service. `cause` is '' if the agent can reach the target. */
-type Finding = readonly [routeKey: RouteKey, cause: string]
+type ProbeResult = readonly [routeKey: RouteKey, cause: string]
 
 export interface ServiceState {
   readonly state: 'online' | 'offline'
   readonly cause?: string | undefined
 }
 
-const FINDINGS_CALL = defineCall<readonly RouteKey[], readonly Finding[]>({
+const PROBE_CALL = defineCall<readonly RouteKey[], readonly ProbeResult[]>({
   name: 'service-findings',
   parse: (body) => (Array.isArray(body) ? body.map((key) => asRouteKey(String(key))) : undefined),
   merge: (results) => results.flat(),
@@ -31,7 +31,7 @@ const TOO_OLD = "the network's agent is too old to support https or Host rewriti
  *     listServices ─▶ each node with a tunnel for the network ─▶ each of its agents ─▶ target
  */
 export class ServiceStates {
-  readonly handler: CallHandler = handler(FINDINGS_CALL, async (keys) => this.findHere(keys))
+  readonly handler: CallHandler = handler(PROBE_CALL, async (keys) => this.probeLocal(keys))
   private readonly node: Pick<NodeServices, 'calls' | 'table' | 'registry'>
   private readonly upstreams: ServiceUpstreams
 
@@ -41,58 +41,61 @@ export class ServiceStates {
   }
 
   /** Probes the given services, and returns a function that looks up the state of each. */
-  async of(routeKeys: readonly RouteKey[]): Promise<(routeKey: RouteKey) => ServiceState> {
+  async probe(routeKeys: readonly RouteKey[]): Promise<(routeKey: RouteKey) => ServiceState> {
     const { table, calls } = this.node
-    const ownersOf = (key: RouteKey) => table.servedBy(table.networkOf.get(key) ?? key)
+    const getOwners = (key: RouteKey) =>
+      table.getServingNodes(table.networkByService.get(key) ?? key)
     const nodeIds = routeKeys
-      .flatMap(ownersOf)
+      .flatMap(getOwners)
       .filter(({ features }) => features.has('services'))
       .map(({ id }) => id)
-    const { results } = await gather(calls, [...new Set(nodeIds)], FINDINGS_CALL, routeKeys)
-    const found = new Map<RouteKey, string[]>()
-    for (const [key, cause] of results.flat()) found.set(key, [...(found.get(key) ?? []), cause])
+    const { results } = await gather(calls, [...new Set(nodeIds)], PROBE_CALL, routeKeys)
+    const causesByKey = new Map<RouteKey, string[]>()
+    for (const [key, cause] of results.flat())
+      causesByKey.set(key, [...(causesByKey.get(key) ?? []), cause])
     return (routeKey) => {
-      const causes = found.get(routeKey) ?? []
-      const cause = causes.find((one) => one !== '')
+      const causes = causesByKey.get(routeKey) ?? []
+      const cause = causes.find((text) => text !== '')
       // An older node cannot probe, so having an upstream there counts as reachable.
-      const owners = table.servedBy(routeKey)
+      const owners = table.getServingNodes(routeKey)
       const isReached =
         causes.includes('') || owners.some(({ features }) => !features.has('services'))
       if (isReached && owners.length > 0) return { state: 'online', cause }
-      const otherwise = owners.length > 0 ? 'does not respond' : 'is not connected'
-      return { state: 'offline', cause: cause ?? `the agent of the network ${otherwise}` }
+      const agentState = owners.length > 0 ? 'does not respond' : 'is not connected'
+      return { state: 'offline', cause: cause ?? `the agent of the network ${agentState}` }
     }
   }
 
-  private async findHere(routeKeys: readonly RouteKey[]): Promise<readonly Finding[]> {
+  private async probeLocal(routeKeys: readonly RouteKey[]): Promise<readonly ProbeResult[]> {
     const byTunnel = new Map<LocalUpstream, ServiceEntry[]>()
-    for (const entry of routeKeys.flatMap((key) => this.upstreams.entryOf(key) ?? [])) {
-      for (const tunnel of this.node.registry.upstreamsOf(entry.network)) {
+    for (const entry of routeKeys.flatMap((key) => this.upstreams.getEntry(key) ?? [])) {
+      for (const tunnel of this.node.registry.getUpstreams(entry.network)) {
         if (tunnel.dialsTargets !== true) continue
         const entries = byTunnel.get(tunnel) ?? []
         entries.push(entry)
         byTunnel.set(tunnel, entries)
       }
     }
-    const asked: Promise<readonly Finding[]>[] = []
+    const probes: Promise<readonly ProbeResult[]>[] = []
     for (const [tunnel, entries] of byTunnel) {
-      while (entries.length > 0) asked.push(ask(tunnel, entries.splice(0, QUESTION_SERVICES_MAX)))
+      while (entries.length > 0)
+        probes.push(probeThroughTunnel(tunnel, entries.splice(0, QUERY_SERVICES_MAX)))
     }
-    return (await Promise.all(asked)).flat()
+    return (await Promise.all(probes)).flat()
   }
 }
 
-async function ask(
+async function probeThroughTunnel(
   tunnel: LocalUpstream,
   entries: readonly ServiceEntry[],
-): Promise<readonly Finding[]> {
+): Promise<readonly ProbeResult[]> {
   if (!tunnel.agent.features.has('network-services')) {
     return entries.map(({ routeKey, needsHttp }) => [routeKey, needsHttp ? TOO_OLD : ''])
   }
   const services = entries.map(({ definition }) => definition)
   const answer = await askNetwork(tunnel, { wantsList: false, services })
-  return entries.flatMap(({ routeKey }, i): Finding[] => {
+  return entries.flatMap(({ routeKey }, i): ProbeResult[] => {
     const cause = answer?.causes[i]
-    return cause === undefined ? [] : [[routeKey, plainReason(cause)]]
+    return cause === undefined ? [] : [[routeKey, sanitizeReason(cause)]]
   })
 }

@@ -2,11 +2,11 @@ import { expect, test } from 'vitest'
 import { UNANNOUNCED } from '../../../protocol/agent-announcement.ts'
 import { ClusterTable } from '../../../cluster/cluster-table.ts'
 import { YamuxError } from '../../../yamux/errors.ts'
-import { routeKeyOf } from '../../tenants/route-key.ts'
+import { toRouteKey } from '../../tenants/route-key.ts'
 import { EndpointRegistry } from '../../upstreams/registry.ts'
 import { ServiceUpstreams } from './service-upstreams.ts'
 
-const [SITE, DB, WIKI] = ['site', 'db', 'wiki'].map((id) => routeKeyOf('', id))
+const [SITE, DB, WIKI] = ['site', 'db', 'wiki'].map((id) => toRouteKey('', id))
 
 function world() {
   const registry = new EndpointRegistry()
@@ -34,12 +34,12 @@ function world() {
 
 test('ServiceUpstreams: a service only uses a network in its own tenant', () => {
   const { registry, set, connect } = world()
-  const db = routeKeyOf('acme', 'db')
+  const db = toRouteKey('acme', 'db')
   set(db)
   connect(SITE)
-  connect(routeKeyOf('globex', 'site'))
+  connect(toRouteKey('globex', 'site'))
   expect(registry.has(db)).toBe(false)
-  const own = connect(routeKeyOf('acme', 'site'))
+  const own = connect(toRouteKey('acme', 'site'))
   registry.pick(db).open({})
   expect(own.last.header).toBe('10.0.0.7:5432 service db\n')
   own.leave()
@@ -52,7 +52,7 @@ test('ServiceUpstreams: an agent that cannot reach a target is skipped for that 
   set(WIKI)
   const first = connect(SITE, '1')
   connect(SITE, '2')
-  registry.upstreamsOf(DB)[0].open({ reset: () => {} })
+  registry.getUpstreams(DB)[0].open({ reset: () => {} })
   first.last.handler.reset(new YamuxError('declined'))
   const picked = (routeKey) => [1, 2].map(() => registry.pick(routeKey).remoteAddress).sort()
   expect(picked(DB)).toEqual(['agent 2', 'agent 2'])
@@ -70,7 +70,7 @@ test('ServiceUpstreams: a service keeps an upstream throughout a replacement', (
   registry.pick(DB).open({})
   expect(tunnel.last.header).toMatch(/^db\.corp:5432 /)
   services.set(DB, undefined)
-  expect([counts, services.countOf(SITE)]).toEqual([[1, 2, 1, 0], 0])
+  expect([counts, services.countServices(SITE)]).toEqual([[1, 2, 1, 0], 0])
 })
 
 test('ServiceUpstreams: services that refer to each other after concurrent writes do not recurse forever', () => {

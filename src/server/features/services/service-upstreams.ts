@@ -11,12 +11,18 @@ import { parseTarget } from '../../../protocol/target.ts'
 import type { RouteKey } from '../../../cluster/route-key.ts'
 import type { HostPort } from '../../../std/host-port.ts'
 import type { Stream, StreamHandler } from '../../../yamux/session.ts'
-import { routeKeyOf, splitRouteKey } from '../../tenants/route-key.ts'
-import { DISREGARD } from '../../upstreams/connection-pin.ts'
+import { toRouteKey, splitRouteKey } from '../../tenants/route-key.ts'
+import { NOOP_STREAM_HANDLER } from '../../upstreams/connection-pin.ts'
 import type { EndpointRegistry } from '../../upstreams/registry.ts'
 import type { LocalUpstream, StreamKind } from '../../upstreams/upstream.ts'
 import type { NodeServices } from '../feature.ts'
-import { hostOf, needsHttp, protocolOf, type Service, viaOf } from './service-record.ts'
+import {
+  getHostSetting,
+  needsHttp,
+  getProtocol,
+  type Service,
+  getNetworkId,
+} from './service-record.ts'
 
 /** This process's state for one version of a service. */
 export interface ServiceEntry {
@@ -31,7 +37,7 @@ export interface ServiceEntry {
    * True once the service has been changed or deleted. A connection-based login that is pinned to
    * one of its upstreams then cannot continue.
    */
-  isOver: boolean
+  isStale: boolean
   /** Maps each of the network's tunnels to the function that unregisters the service's upstream. */
   readonly upstreams: Map<LocalUpstream, () => void>
 }
@@ -52,15 +58,15 @@ export class ServiceUpstreams {
   constructor(node: Pick<NodeServices, 'registry' | 'table'>) {
     this.node = node
     node.registry.watch((network) => {
-      for (const entry of this.byNetwork.get(network) ?? []) this.follow(entry)
+      for (const entry of this.byNetwork.get(network) ?? []) this.syncUpstreams(entry)
     })
   }
 
-  entryOf(routeKey: RouteKey): ServiceEntry | undefined {
+  getEntry(routeKey: RouteKey): ServiceEntry | undefined {
     return this.entries.get(routeKey)
   }
 
-  countOf(network: RouteKey): number {
+  countServices(network: RouteKey): number {
     return this.byNetwork.get(network)?.size ?? 0
   }
 
@@ -69,49 +75,49 @@ export class ServiceUpstreams {
    * removed, so a changed service is never offline.
    */
   set(routeKey: RouteKey, service: Service | undefined): void {
-    const old = this.entries.get(routeKey)
+    const previous = this.entries.get(routeKey)
     this.entries.delete(routeKey)
-    this.node.table.networkOf.delete(routeKey)
+    this.node.table.networkByService.delete(routeKey)
     if (service !== undefined) this.add(routeKey, service)
-    if (old === undefined) return
-    const siblings = this.byNetwork.get(old.network)
-    siblings?.delete(old)
-    if (siblings?.size === 0) this.byNetwork.delete(old.network)
-    old.isOver = true
-    for (const [tunnel, unregister] of old.upstreams) {
+    if (previous === undefined) return
+    const siblings = this.byNetwork.get(previous.network)
+    siblings?.delete(previous)
+    if (siblings?.size === 0) this.byNetwork.delete(previous.network)
+    previous.isStale = true
+    for (const [tunnel, unregister] of previous.upstreams) {
       unregister()
-      if (!readsHttp(tunnel) || old.headers === undefined) continue
-      const release = encodeNetworkHeader({ kind: 'release', key: old.definition.key })
-      tunnel.open(DISREGARD, 'message')?.write(release)
+      if (!supportsHttp(tunnel) || previous.headers === undefined) continue
+      const release = encodeNetworkHeader({ kind: 'release', key: previous.definition.key })
+      tunnel.open(NOOP_STREAM_HANDLER, 'message')?.write(release)
     }
   }
 
   private add(routeKey: RouteKey, service: Service): void {
-    const network = routeKeyOf(splitRouteKey(routeKey).tenantId, viaOf(service))
+    const network = toRouteKey(splitRouteKey(routeKey).tenantId, getNetworkId(service))
     const entry: ServiceEntry = {
       routeKey,
       network,
-      definition: definitionOf(routeKey, service),
+      definition: toDefinition(routeKey, service),
       needsHttp: needsHttp(service),
-      isOver: false,
+      isStale: false,
       upstreams: new Map(),
     }
     this.entries.set(routeKey, entry)
     this.byNetwork.set(network, (this.byNetwork.get(network) ?? new Set()).add(entry))
-    this.node.table.networkOf.set(routeKey, network)
-    this.follow(entry)
+    this.node.table.networkByService.set(routeKey, network)
+    this.syncUpstreams(entry)
   }
 
   /**
    * Syncs a service's upstreams with its network's tunnels. Only network agents qualify, since an
    * ordinary listener on that endpoint would pass the stream header on to its service.
    */
-  private follow(entry: ServiceEntry): void {
+  private syncUpstreams(entry: ServiceEntry): void {
     const { registry } = this.node
     const { routeKey, network, upstreams } = entry
-    const isAble = (tunnel: LocalUpstream): boolean =>
-      tunnel.dialsTargets === true && (!entry.needsHttp || readsHttp(tunnel))
-    const tunnels = new Set(registry.upstreamsOf(network).filter(isAble))
+    const canServe = (tunnel: LocalUpstream): boolean =>
+      tunnel.dialsTargets === true && (!entry.needsHttp || supportsHttp(tunnel))
+    const tunnels = new Set(registry.getUpstreams(network).filter(canServe))
     for (const tunnel of tunnels) {
       if (upstreams.has(tunnel)) continue
       // Set a placeholder first: the registry calls its watchers, which re-enter here if services
@@ -131,16 +137,23 @@ export class ServiceUpstreams {
  * Builds the definition sent to agents. Its key is deterministic, so that requests from all nodes
  * share the agent's keep-alive connections.
  */
-function definitionOf(routeKey: RouteKey, service: Service): ServiceDefinition {
+function toDefinition(routeKey: RouteKey, service: Service): ServiceDefinition {
   const { target, serverName, rootCas, insecureSkipVerify, sinceMs } = service
-  const protocol = protocolOf(service)
-  const way = { target, protocol, host: hostOf(service), serverName, rootCas, insecureSkipVerify }
-  const hash = createHash('sha256').update(JSON.stringify([routeKey, way, sinceMs]))
+  const protocol = getProtocol(service)
+  const connectionSettings = {
+    target,
+    protocol,
+    host: getHostSetting(service),
+    serverName,
+    rootCas,
+    insecureSkipVerify,
+  }
+  const hash = createHash('sha256').update(JSON.stringify([routeKey, connectionSettings, sinceMs]))
   const key = hash.digest('base64url').slice(0, KEY_CHARACTERS)
-  return { key, id: splitRouteKey(routeKey).endpointId, ...way }
+  return { key, id: splitRouteKey(routeKey).endpointId, ...connectionSettings }
 }
 
-function headersOf(definition: ServiceDefinition): NonNullable<ServiceEntry['headers']> {
+function encodeHeaders(definition: ServiceDefinition): NonNullable<ServiceEntry['headers']> {
   const { key, id } = definition
   const target = parseTarget(definition.target) as HostPort
   return {
@@ -151,7 +164,7 @@ function headersOf(definition: ServiceDefinition): NonNullable<ServiceEntry['hea
   }
 }
 
-function readsHttp({ agent }: LocalUpstream): boolean {
+function supportsHttp({ agent }: LocalUpstream): boolean {
   return agent.features.has('network-services')
 }
 
@@ -184,15 +197,15 @@ class ServiceUpstream implements LocalUpstream {
    * An in-flight request that carries the definition. The first byte of its response confirms that
    * the agent has cached it.
    */
-  private defining: { readonly stream: Stream; readonly sentMs: number } | undefined
-  private knownUntilMs = 0
+  private pendingDefinition: { readonly stream: Stream; readonly sentMs: number } | undefined
+  private definitionExpiresAtMs = 0
 
   constructor(tunnel: LocalUpstream, entry: ServiceEntry, registry: EndpointRegistry) {
     const { id, protocol } = entry.definition
     const hash = createHash('sha256').update(tunnel.listenerId).update(id)
     this.listenerId = hash.digest('hex').slice(0, tunnel.listenerId.length)
-    const forHttp = readsHttp(tunnel) ? HTTP_FEATURES : PLAIN_FEATURES
-    const features = protocol === 'tcp' ? TCP_FEATURES : forHttp
+    const httpFeatures = supportsHttp(tunnel) ? HTTP_FEATURES : PLAIN_FEATURES
+    const features = protocol === 'tcp' ? TCP_FEATURES : httpFeatures
     this.agent = { ...tunnel.agent, listenerId: this.listenerId, features }
     this.remoteAddress = tunnel.remoteAddress
     this.tunnel = tunnel
@@ -201,7 +214,7 @@ class ServiceUpstream implements LocalUpstream {
   }
 
   get canOpen(): boolean {
-    return !this.entry.isOver && this.tunnel.canOpen
+    return !this.entry.isStale && this.tunnel.canOpen
   }
 
   get streamCount(): number {
@@ -209,7 +222,7 @@ class ServiceUpstream implements LocalUpstream {
   }
 
   open(handler: StreamHandler, kind?: StreamKind): Stream | undefined {
-    if (this.entry.isOver) return undefined
+    if (this.entry.isStale) return undefined
     const stream = this.tunnel.open({
       opened: () => handler.opened?.(),
       confirmed: () => handler.confirmed?.(),
@@ -222,32 +235,33 @@ class ServiceUpstream implements LocalUpstream {
         handler.reset(error)
       },
     } satisfies Required<StreamHandler>)
-    stream?.write(this.headerOf(stream, kind))
+    stream?.write(this.selectHeader(stream, kind))
     return stream
   }
 
   declined(): void {
     // The agent may have evicted the definition, so send it again.
-    this.knownUntilMs = 0
-    if (!this.entry.isOver) this.registry.serviceUnreachable(this)
+    this.definitionExpiresAtMs = 0
+    if (!this.entry.isStale) this.registry.serviceUnreachable(this)
   }
 
   watchGone(gone: () => void): () => void {
     return this.tunnel.watchGone(gone)
   }
 
-  private headerOf(stream: Stream, kind: StreamKind | undefined): Uint8Array {
-    const { entry, defining } = this
-    const headers = (entry.headers ??= headersOf(entry.definition))
-    if (!readsHttp(this.tunnel)) return headers.target
+  private selectHeader(stream: Stream, kind: StreamKind | undefined): Uint8Array {
+    const { entry, pendingDefinition } = this
+    const headers = (entry.headers ??= encodeHeaders(entry.definition))
+    if (!supportsHttp(this.tunnel)) return headers.target
     if (kind === 'connection' || entry.definition.protocol === 'tcp') return headers.connection
-    if (defining !== undefined && defining.stream.receivedBytes > 0) {
-      this.knownUntilMs = defining.sentMs + DEFINITION_RENEW_MS
-      this.defining = undefined
+    if (pendingDefinition !== undefined && pendingDefinition.stream.receivedBytes > 0) {
+      this.definitionExpiresAtMs = pendingDefinition.sentMs + DEFINITION_RENEW_MS
+      this.pendingDefinition = undefined
     }
     const nowMs = performance.now()
-    if (nowMs < this.knownUntilMs) return headers.request
-    if (this.defining?.stream.isClosed !== false) this.defining = { stream, sentMs: nowMs }
+    if (nowMs < this.definitionExpiresAtMs) return headers.request
+    if (this.pendingDefinition?.stream.isClosed !== false)
+      this.pendingDefinition = { stream, sentMs: nowMs }
     return headers.defining
   }
 }

@@ -1,15 +1,23 @@
 import {
   WEIGHT_MAX,
   PRIORITY_MAX,
-  type ListenerShare,
+  type ListenerBalancing,
   isWeight,
   isPriority,
-} from '../../../protocol/listener-share.ts'
+} from '../../../protocol/listener-balancing.ts'
 import { DAY_MS } from '../../../std/duration.ts'
-import { shaped } from '../../../std/shape.ts'
-import { WRITTEN } from '../../admin/api/members.ts'
+import { shapeValidator } from '../../../std/shape.ts'
+import { WRITE_RESULT_PROPERTIES } from '../../admin/api/property-schemas.ts'
 import { operation, ApiError } from '../../admin/api/operation.ts'
-import { text, list, integer, object, optional, time, timeText } from '../../admin/api/schema.ts'
+import {
+  text,
+  list,
+  integer,
+  object,
+  optional,
+  time,
+  formatTimestamp,
+} from '../../admin/api/schema.ts'
 import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 
@@ -18,7 +26,7 @@ import { type NodeServices, defineFeature } from '../feature.ts'
  */
 const SHARE = defineRecordKind({
   name: 'share',
-  parse: shaped({ sinceMs: 'integer', weight: 'integer?', priority: 'integer?' }),
+  parse: shapeValidator({ sinceMs: 'integer', weight: 'integer?', priority: 'integer?' }),
   budget: 100_000,
 })
 
@@ -26,12 +34,15 @@ const SHARE = defineRecordKind({
  * The TTL of an override. Listeners get new IDs when they restart, so old records would otherwise
  * accumulate forever.
  */
-const KEPT_MS = 365 * DAY_MS
+const OVERRIDE_TTL_MS = 365 * DAY_MS
 
-const weight = integer('The load-balancing weight, relative to the other listeners. 0 means no requests.', {
-  minimum: 0,
-  maximum: WEIGHT_MAX,
-})
+const weight = integer(
+  'The load-balancing weight, relative to the other listeners. 0 means no requests.',
+  {
+    minimum: 0,
+    maximum: WEIGHT_MAX,
+  },
+)
 
 const priority = integer('The failover priority. Listeners with a higher number are standbys.', {
   minimum: 1,
@@ -46,7 +57,7 @@ const share = object('Share', "An operator's override of a listener's weight or 
   until: time('When the override expires.'),
 })
 
-type Source = Pick<NodeServices, 'records'>
+type ShareServices = Pick<NodeServices, 'records'>
 
 const params = {
   id: text('The `listener_id` of a tunnel.', { pattern: '^[0-9a-f]{32}$' }),
@@ -61,10 +72,10 @@ const listShares = operation({
   response: object('Shares', 'The weight and priority overrides.', {
     shares: list('The overrides.', share),
   }),
-  respond: ({ records }: Source) => ({
+  respond: ({ records }: ShareServices) => ({
     shares: records.list(SHARE).map(({ key, value, expiresAtMs = 0 }) => {
-      const times = { since: timeText(value.sinceMs), until: timeText(expiresAtMs) }
-      return Object.assign({ listener_id: key }, shareOf(value), times)
+      const times = { since: formatTimestamp(value.sinceMs), until: formatTimestamp(expiresAtMs) }
+      return Object.assign({ listener_id: key }, toListenerShare(value), times)
     }),
   }),
 })
@@ -77,7 +88,7 @@ const setListenerShare = operation({
   summary: 'Sets the weight or the priority of a listener.',
   description:
     "Overrides the agent's own settings until the agent restarts, for at most a year. A " +
-      'listener with weight 0 gets no new requests but keeps its sticky sessions.',
+    'listener with weight 0 gets no new requests but keeps its sticky sessions.',
   params,
   body: object('ShareRequest', 'The override. At least one property is required.', {
     weight: optional(weight),
@@ -87,14 +98,17 @@ const setListenerShare = operation({
     ...(body.weight !== undefined && { weight: String(body.weight) }),
     ...(body.priority !== undefined && { priority: String(body.priority) }),
   }),
-  response: object('SetShare', 'The override is in effect.', { until: time('When the override expires.'), ...WRITTEN }),
-  respond: async ({ records }: Source, { params: { id }, body }) => {
+  response: object('SetShare', 'The override is in effect.', {
+    until: time('When the override expires.'),
+    ...WRITE_RESULT_PROPERTIES,
+  }),
+  respond: async ({ records }: ShareServices, { params: { id }, body }) => {
     if (body.weight === undefined && body.priority === undefined) {
       return new ApiError(400, 'the body has neither a weight nor a priority')
     }
     const sinceMs = Date.now()
-    const written = await records.put(SHARE, id, { sinceMs, ...body }, sinceMs + KEPT_MS)
-    return { until: timeText(sinceMs + KEPT_MS), ...written }
+    const written = await records.put(SHARE, id, { sinceMs, ...body }, sinceMs + OVERRIDE_TTL_MS)
+    return { until: formatTimestamp(sinceMs + OVERRIDE_TTL_MS), ...written }
   },
 })
 
@@ -105,11 +119,15 @@ const clearListenerShare = operation({
   scope: 'write',
   summary: "Removes the override of a listener's weight and priority.",
   params,
-  response: object('ClearedShare', "The listener's own settings apply again.", WRITTEN),
-  respond: async ({ records }: Source, { params: { id } }) => {
+  response: object(
+    'ClearedShare',
+    "The listener's own settings apply again.",
+    WRITE_RESULT_PROPERTIES,
+  ),
+  respond: async ({ records }: ShareServices, { params: { id } }) => {
     if (records.get(SHARE, id) !== undefined) return records.delete(SHARE, id)
-    const advice = 'GET /api/v1/shares lists all'
-    return new ApiError(404, `no share was set for ${JSON.stringify(id)}; ${advice}`)
+    const hint = 'GET /api/v1/shares lists all'
+    return new ApiError(404, `no share was set for ${JSON.stringify(id)}; ${hint}`)
   },
 })
 
@@ -119,10 +137,12 @@ const clearListenerShare = operation({
  */
 export const shares = defineFeature({
   operations: [listShares, setListenerShare, clearListenerShare],
-  build: ({ records, notices }) => ({
+  build: ({ records, listenerAdvertiser }) => ({
     records,
     recordHandlers: [
-      recordHandler(SHARE, (id, record) => notices.setShare(id, record && shareOf(record.value))),
+      recordHandler(SHARE, (id, record) =>
+        listenerAdvertiser.setOverride(id, record && toListenerShare(record.value)),
+      ),
     ],
   }),
 })
@@ -130,10 +150,10 @@ export const shares = defineFeature({
 /**
  * Extracts the valid values, ignoring any that are out of range because a newer release wrote them.
  */
-function shareOf(value: {
+function toListenerShare(value: {
   readonly weight?: unknown
   readonly priority?: unknown
-}): Partial<ListenerShare> {
+}): Partial<ListenerBalancing> {
   return {
     ...(isWeight(value.weight) && { weight: value.weight }),
     ...(isPriority(value.priority) && { priority: value.priority }),

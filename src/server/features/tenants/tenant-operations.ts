@@ -1,5 +1,5 @@
 import { tenantSection } from '../../../auth/settings.ts'
-import { WRITTEN, unknownTenant } from '../../admin/api/members.ts'
+import { WRITE_RESULT_PROPERTIES, unknownTenantError } from '../../admin/api/property-schemas.ts'
 import { type ApiError, operation } from '../../admin/api/operation.ts'
 import {
   type Input,
@@ -10,10 +10,10 @@ import {
   optional,
   text,
   time,
-  type ValueOf,
-  word,
+  type InferValue,
+  stringEnum,
 } from '../../admin/api/schema.ts'
-import { settingsMembers } from '../../admin/api/settings-members.ts'
+import { settingsToSchemas } from '../../admin/api/settings-schemas.ts'
 
 const { auth: authSection, limits: limitsSection } = tenantSection.fields
 const issuerSection = authSection.fields.issuers.of
@@ -27,69 +27,83 @@ const HTTP_URL = { pattern: '^https?://' }
 const limits = object(
   'TenantLimits',
   "The tenant's per-node quotas. 0 or omitted means unlimited.",
-  settingsMembers(limitsSection),
+  settingsToSchemas(limitsSection),
 )
 
 const mapping = object('TenantMapping', 'The permissions granted to tokens with certain claims.', {
-  ...settingsMembers(issuerSection.fields.mappings.of, ['admin', 'tenant']),
-  claims: nonEmpty(list('The claims that a token must have, such as `sub: repo:{ns}/{name}:*`.', text(''))),
+  ...settingsToSchemas(issuerSection.fields.mappings.of, ['admin', 'tenant']),
+  claims: nonEmpty(
+    list('The claims that a token must have, such as `sub: repo:{ns}/{name}:*`.', text('')),
+  ),
 })
 
 const issuer = object('TenantIssuer', 'An issuer of workload tokens.', {
-  ...settingsMembers(issuerSection, ['token']),
-  jwks_url: optional(mayBeEmpty(text("The issuer's JWKS URL, used instead of OIDC discovery.", HTTP_URL))),
+  ...settingsToSchemas(issuerSection, ['token']),
+  jwks_url: optional(
+    mayBeEmpty(text("The issuer's JWKS URL, used instead of OIDC discovery.", HTTP_URL)),
+  ),
   mappings: nonEmpty(list('The claim mappings. The first match applies.', mapping satisfies Input)),
 })
 
 const jwks = object('', 'A JSON Web Key Set (JWKS).', {
-  ...settingsMembers(authSection.fields.jwks),
+  ...settingsToSchemas(authSection.fields.jwks),
   endpoint: nonEmpty(text('The URL of the key set (https or http).', HTTP_URL)),
 })
 
-const auth = object('TenantAuth', "How the tenant's tokens are verified: with static keys, a JWKS or issuers.", {
-  ...settingsMembers(authSection),
-  // Empty keys are safe to accept, because a tenant with no key at all is rejected.
-  hmac_secret_key: optional(mayBeEmpty(text(authSection.fields.hmacSecretKey.options.help))),
-  rsa_public_key: optional(mayBeEmpty(text(authSection.fields.rsaPublicKey.options.help))),
-  ecdsa_public_key: optional(mayBeEmpty(text(authSection.fields.ecdsaPublicKey.options.help))),
-  jwks: optional(jwks),
-  issuers: optional(mayBeEmpty(list('Issuers of workload tokens.', issuer satisfies Input))),
-})
+const auth = object(
+  'TenantAuth',
+  "How the tenant's tokens are verified: with static keys, a JWKS or issuers.",
+  {
+    ...settingsToSchemas(authSection),
+    // Empty keys are safe to accept, because a tenant with no key at all is rejected.
+    hmac_secret_key: optional(mayBeEmpty(text(authSection.fields.hmacSecretKey.options.help))),
+    rsa_public_key: optional(mayBeEmpty(text(authSection.fields.rsaPublicKey.options.help))),
+    ecdsa_public_key: optional(mayBeEmpty(text(authSection.fields.ecdsaPublicKey.options.help))),
+    jwks: optional(jwks),
+    issuers: optional(mayBeEmpty(list('Issuers of workload tokens.', issuer satisfies Input))),
+  },
+)
 
-const settings = { auth, ...settingsMembers(tenantSection, ['id']), limits: optional(limits) }
+const settings = { auth, ...settingsToSchemas(tenantSection, ['id']), limits: optional(limits) }
 
 const tenant = object('Tenant', 'A group of endpoints with its own keys and limits.', {
   id: text('The tenant ID, which listeners and clients send in `x-piko-tenant-id`.'),
-  source: word('Where the tenant is defined. `file` means the configuration, which takes precedence.', ['file', 'api']),
+  source: stringEnum(
+    'Where the tenant is defined. `file` means the configuration, which takes precedence.',
+    ['file', 'api'],
+  ),
   since: optional(time('When the tenant was created or last changed through the API.')),
-  keys: list("The methods by which the tenant's tokens are verified.", word('', ['hmac', 'rsa', 'ecdsa', 'jwks', 'issuers'])),
+  keys: list(
+    "The methods by which the tenant's tokens are verified.",
+    stringEnum('', ['hmac', 'rsa', 'ecdsa', 'jwks', 'issuers']),
+  ),
   domains: list("The domains whose subdomains map to the tenant's endpoints.", text('')),
   hosts: list("The hosts that the tenant's listeners may claim.", text('')),
   limits,
 })
 
 const tenants = object('Tenants', 'The tenants.', { tenants: list('The tenants.', tenant) })
-const written = object('TenantWritten', 'The result of changing a tenant.', {
+const writeResult = object('TenantWritten', 'The result of changing a tenant.', {
   id: text('The tenant ID.'),
-  ...WRITTEN,
+  ...WRITE_RESULT_PROPERTIES,
 })
 
-export type TenantDocument = ValueOf<typeof tenant>
-export type TenantsDocument = ValueOf<typeof tenants>
-export type TenantWrittenDocument = ValueOf<typeof written>
+export type TenantDocument = InferValue<typeof tenant>
+export type TenantsDocument = InferValue<typeof tenants>
+export type TenantWrittenDocument = InferValue<typeof writeResult>
 
 /** A tenant's settings as in `upstream.tenants`, without the ID. */
 export type TenantSettings = Readonly<Record<string, unknown>>
 
-type Outcome = Promise<TenantWrittenDocument | ApiError>
+type WriteOutcome = Promise<TenantWrittenDocument | ApiError>
 
-export interface TenantSource {
+export interface TenantStore {
   list(): TenantsDocument
   get(id: string): TenantDocument | undefined
   /** Fails if the tenant already exists. */
-  create(id: string, settings: TenantSettings): Outcome
-  put(id: string, settings: TenantSettings): Outcome
-  delete(id: string): Outcome
+  create(id: string, settings: TenantSettings): WriteOutcome
+  put(id: string, settings: TenantSettings): WriteOutcome
+  delete(id: string): WriteOutcome
 }
 
 const params = { id: text('The tenant ID.', { maxLength: 64 }) }
@@ -101,7 +115,7 @@ const listTenants = operation({
   scope: 'read',
   summary: 'Lists the tenants from the configuration and those created through the API.',
   response: tenants,
-  respond: (source: TenantSource) => source.list(),
+  respond: (store: TenantStore) => store.list(),
 })
 
 const getTenant = operation({
@@ -112,7 +126,7 @@ const getTenant = operation({
   summary: 'Returns one tenant.',
   params,
   response: tenant,
-  respond: (source: TenantSource, { params: { id } }) => source.get(id) ?? unknownTenant(id),
+  respond: (store: TenantStore, { params: { id } }) => store.get(id) ?? unknownTenantError(id),
 })
 
 const createTenant = operation({
@@ -122,12 +136,16 @@ const createTenant = operation({
   scope: 'write',
   summary: 'Creates a tenant on all nodes.',
   body: object('NewTenant', 'A tenant, with the same settings as in `upstream.tenants`.', {
-    id: nonEmpty(text('The tenant ID: up to 64 characters from `A-Z a-z 0-9 . _ -`.', { pattern: '^[A-Za-z0-9._-]{1,64}$' })),
+    id: nonEmpty(
+      text('The tenant ID: up to 64 characters from `A-Z a-z 0-9 . _ -`.', {
+        pattern: '^[A-Za-z0-9._-]{1,64}$',
+      }),
+    ),
     ...settings,
   }),
   auditFields: ({ id }) => ({ 'target-id': id }),
-  response: written,
-  respond: async (source: TenantSource, { body: { id, ...rest } }) => source.create(id, rest),
+  response: writeResult,
+  respond: async (store: TenantStore, { body: { id, ...rest } }) => store.create(id, rest),
 })
 
 const putTenant = operation({
@@ -138,12 +156,16 @@ const putTenant = operation({
   summary: 'Creates a tenant, or replaces all of its settings.',
   description:
     'Changing keys does not close tunnels; revoke their tokens to do that. Tunnels that ' +
-      'claim a host which `hosts` no longer permits are closed. A tenant from the ' +
-      'configuration cannot be changed.',
-  params: { id: text('The tenant ID: up to 64 characters from `A-Z a-z 0-9 . _ -`.', { pattern: '^[A-Za-z0-9._-]{1,64}$' }) },
+    'claim a host which `hosts` no longer permits are closed. A tenant from the ' +
+    'configuration cannot be changed.',
+  params: {
+    id: text('The tenant ID: up to 64 characters from `A-Z a-z 0-9 . _ -`.', {
+      pattern: '^[A-Za-z0-9._-]{1,64}$',
+    }),
+  },
   body: object('TenantSettings', 'The settings of a tenant, as in `upstream.tenants`.', settings),
-  response: written,
-  respond: async (source: TenantSource, { params: { id }, body }) => source.put(id, body),
+  response: writeResult,
+  respond: async (store: TenantStore, { params: { id }, body }) => store.put(id, body),
 })
 
 const deleteTenant = operation({
@@ -154,10 +176,10 @@ const deleteTenant = operation({
   summary: 'Deletes a tenant that was created through the API, and closes its tunnels.',
   description:
     "Also deletes the tenant's enrolled agents, join keys and network services. After a 503, " +
-      'repeat the request to delete the rest.',
+    'repeat the request to delete the rest.',
   params,
-  response: written,
-  respond: async (source: TenantSource, { params: { id } }) => source.delete(id),
+  response: writeResult,
+  respond: async (store: TenantStore, { params: { id } }) => store.delete(id),
 })
 
 export const TENANT_OPERATIONS = [

@@ -1,19 +1,19 @@
 import { randomUUID } from 'node:crypto'
-import { covers } from '../../../auth/host-grant.ts'
+import { coversHost } from '../../../auth/host-grant.ts'
 import {
-  isNamed,
+  isNonEmpty,
   type TenantConfig,
-  domainMistake,
-  domainsOf,
+  validateTenantDomains,
+  getTenantDomains,
   tenantSection,
 } from '../../../auth/settings.ts'
 import { ConfigError } from '../../../config/diagnostics/diagnostic.ts'
 import { loadValue } from '../../../config/read/load-config.ts'
 import { oncePerMicrotask } from '../../../net/loop/once-per-microtask.ts'
-import { shaped } from '../../../std/shape.ts'
-import { unknownTenant } from '../../admin/api/members.ts'
+import { shapeValidator } from '../../../std/shape.ts'
+import { unknownTenantError } from '../../admin/api/property-schemas.ts'
 import { ApiError } from '../../admin/api/operation.ts'
-import { timeText } from '../../admin/api/schema.ts'
+import { formatTimestamp } from '../../admin/api/schema.ts'
 import { defineRecordKind, recordHandler } from '../../records/record-kind.ts'
 import { type NodeServices, defineFeature } from '../feature.ts'
 import {
@@ -31,20 +31,22 @@ import {
  */
 const TENANT = defineRecordKind({
   name: 'tenant',
-  parse: shaped({ sinceMs: 'integer?', settings: 'object?', incarnation: 'text?' }),
+  parse: shapeValidator({ sinceMs: 'integer?', settings: 'object?', incarnation: 'text?' }),
   budget: 100_000,
 })
 
 type TenantValue = NonNullable<ReturnType<typeof TENANT.parse>>
 
-type Outcome = Promise<TenantWrittenDocument | ApiError>
+type WriteOutcome = Promise<TenantWrittenDocument | ApiError>
 
 /**
  * Lets operators create tenants through any node. Every node then serves them alongside the tenants
  * in its configuration file.
  */
 class TenantRecords {
-  readonly recordHandlers = [recordHandler(TENANT, (id, record) => this.changed(id, record?.value))]
+  readonly recordHandlers = [
+    recordHandler(TENANT, (id, record) => this.onRecordChanged(id, record?.value)),
+  ]
   private readonly node: NodeServices
   /** The tenants deleted since the last tunnel check, even if their ID has been reused. */
   private readonly deleted = new Set<string>()
@@ -52,12 +54,12 @@ class TenantRecords {
   /**
    * Closes the tunnels of deleted tenants, and tunnels whose claimed hosts are no longer permitted.
    */
-  private readonly reviewTunnels = oncePerMicrotask(() => {
+  private readonly closeInvalidTunnels = oncePerMicrotask(() => {
     const { upstream, tenants, logger } = this.node
     const refused = [...upstream.tunnels.all()].filter(({ tenantId, hosts }) => {
       if (tenantId === '') return false
       const permitted = tenants.get(tenantId)?.hosts ?? []
-      return this.deleted.has(tenantId) || hosts.some((host) => !covers(permitted, host))
+      return this.deleted.has(tenantId) || hosts.some((host) => !coversHost(permitted, host))
     })
     this.deleted.clear()
     for (const tunnel of refused) tunnel.end()
@@ -71,96 +73,96 @@ class TenantRecords {
   }
 
   list(): TenantsDocument {
-    return { tenants: this.node.tenants.all().map((tenant) => this.documentOf(tenant)) }
+    return { tenants: this.node.tenants.all().map((tenant) => this.toDocument(tenant)) }
   }
 
   get(id: string): TenantDocument | undefined {
     const tenant = this.node.tenants.get(id)
-    return tenant === undefined ? undefined : this.documentOf(tenant)
+    return tenant === undefined ? undefined : this.toDocument(tenant)
   }
 
-  async create(id: string, settings: TenantSettings): Outcome {
-    const isKnown = this.node.tenants.get(id) !== undefined
-    if (isKnown) return new ApiError(409, `the tenant ${JSON.stringify(id)} exists`)
+  async create(id: string, settings: TenantSettings): WriteOutcome {
+    const exists = this.node.tenants.get(id) !== undefined
+    if (exists) return new ApiError(409, `the tenant ${JSON.stringify(id)} exists`)
     return this.put(id, settings)
   }
 
-  async put(id: string, settings: TenantSettings): Outcome {
+  async put(id: string, settings: TenantSettings): WriteOutcome {
     const { records, tenants } = this.node
-    if (tenants.isOfFile(id)) return ofFile(id)
-    const tenant = readTenant(id, settings)
+    if (tenants.isFromFile(id)) return configuredTenantError(id)
+    const tenant = parseTenant(id, settings)
     if (typeof tenant === 'string') return new ApiError(400, tenant)
-    const mistake = domainMistake(tenant)
-    if (mistake !== undefined) return new ApiError(400, mistake)
-    const conflict = this.conflictOf(tenant)
+    const validationError = validateTenantDomains(tenant)
+    if (validationError !== undefined) return new ApiError(400, validationError)
+    const conflict = this.findDomainConflict(tenant)
     if (conflict !== undefined) return new ApiError(409, conflict)
     const { incarnation } = records.get(TENANT, id)?.value ?? { incarnation: randomUUID() }
     const value = { sinceMs: Date.now(), settings, ...(incarnation && { incarnation }) }
     return { id, ...(await records.put(TENANT, id, value)) }
   }
 
-  async delete(id: string): Outcome {
+  async delete(id: string): WriteOutcome {
     const { records, tenants } = this.node
-    if (tenants.isOfFile(id)) return ofFile(id)
+    if (tenants.isFromFile(id)) return configuredTenantError(id)
     // Delete the tenant first, which revokes all access. If the cleanup fails, a second call
     // completes it.
     const deleted = records.get(TENANT, id) && (await records.delete(TENANT, id))
-    const swept = await records.deleteOfTenant(id)
-    const written = deleted ?? swept
-    return written === undefined ? unknownTenant(id) : { id, ...written }
+    const cleanup = await records.deleteTenantRecords(id)
+    const written = deleted ?? cleanup
+    return written === undefined ? unknownTenantError(id) : { id, ...written }
   }
 
   /**
    * Finds a domain conflict that involves this tenant. Conflicts between other tenants must not
    * block it.
    */
-  private conflictOf(tenant: TenantConfig): string | undefined {
-    const taken = domainsOf(tenant).find((domain) =>
-      this.node.authentication.claimantsOf(domain).some((id) => id !== tenant.id),
+  private findDomainConflict(tenant: TenantConfig): string | undefined {
+    const taken = getTenantDomains(tenant).find((domain) =>
+      this.node.authentication.getDomainClaimants(domain).some((id) => id !== tenant.id),
     )
     return taken && `${taken} is defined twice`
   }
 
-  private changed(id: string, value: TenantValue | undefined): void {
+  private onRecordChanged(id: string, value: TenantValue | undefined): void {
     const { tenants, authentication, quotas } = this.node
-    if (tenants.isOfFile(id)) return
-    const tenant = value && this.tenantOf(id, value.settings ?? {})
-    const before = tenants.incarnationOf(id)
+    if (tenants.isFromFile(id)) return
+    const tenant = value && this.parseStoredTenant(id, value.settings ?? {})
+    const previousIncarnation = tenants.getIncarnation(id)
     const incarnation = tenant && (value.incarnation ?? '')
-    tenants.setMade(id, tenant, incarnation)
+    tenants.setRuntimeTenant(id, tenant, incarnation)
     authentication.setTenant(id, tenant)
     quotas.setTenant(id, tenant)
-    if (before === undefined) return
+    if (previousIncarnation === undefined) return
     this.node.openConnections.changed()
-    if (before !== incarnation) this.deleted.add(id)
-    this.reviewTunnels()
+    if (previousIncarnation !== incarnation) this.deleted.add(id)
+    this.closeInvalidTunnels()
   }
 
-  private tenantOf(id: string, settings: TenantSettings): TenantConfig | undefined {
-    const tenant = readTenant(id, settings, true)
+  private parseStoredTenant(id: string, settings: TenantSettings): TenantConfig | undefined {
+    const tenant = parseTenant(id, settings, true)
     if (typeof tenant !== 'string') return tenant
-    const about = { 'tenant-id': id, reason: tenant }
+    const logFields = { 'tenant-id': id, reason: tenant }
     this.node.logger
       .child('records')
-      .warn('a tenant created on another node is invalid here and is not served', about)
+      .warn('a tenant created on another node is invalid here and is not served', logFields)
     return undefined
   }
 
-  private documentOf({ id, auth, domains, hosts, limits }: TenantConfig): TenantDocument {
+  private toDocument({ id, auth, domains, hosts, limits }: TenantConfig): TenantDocument {
     const { records, tenants } = this.node
-    const isOfFile = tenants.isOfFile(id)
-    const sinceMs = isOfFile ? undefined : records.get(TENANT, id)?.value.sinceMs
+    const isFromConfig = tenants.isFromFile(id)
+    const sinceMs = isFromConfig ? undefined : records.get(TENANT, id)?.value.sinceMs
     const keys = {
       hmac: auth.hmacSecretKey.isSet,
-      rsa: isNamed(auth.rsaPublicKey),
-      ecdsa: isNamed(auth.ecdsaPublicKey),
-      jwks: isNamed(auth.jwks.endpoint),
+      rsa: isNonEmpty(auth.rsaPublicKey),
+      ecdsa: isNonEmpty(auth.ecdsaPublicKey),
+      jwks: isNonEmpty(auth.jwks.endpoint),
       issuers: auth.issuers.length > 0,
     }
     return {
       id,
-      source: isOfFile ? 'file' : 'api',
-      ...(sinceMs !== undefined && { since: timeText(sinceMs) }),
+      source: isFromConfig ? 'file' : 'api',
+      ...(sinceMs !== undefined && { since: formatTimestamp(sinceMs) }),
       keys: (['hmac', 'rsa', 'ecdsa', 'jwks', 'issuers'] as const).filter((kind) => keys[kind]),
       domains,
       hosts,
@@ -183,7 +185,11 @@ export const tenantRecords = defineFeature({
  * Parses a tenant the same way as one in the configuration file. Returns the tenant or a validation
  * error message.
  */
-function readTenant(id: string, settings: TenantSettings, isStored = false): TenantConfig | string {
+function parseTenant(
+  id: string,
+  settings: TenantSettings,
+  isStored = false,
+): TenantConfig | string {
   try {
     return loadValue(tenantSection, { ...settings, id }, { isStored })
   } catch (error) {
@@ -192,6 +198,6 @@ function readTenant(id: string, settings: TenantSettings, isStored = false): Ten
   }
 }
 
-function ofFile(id: string): ApiError {
+function configuredTenantError(id: string): ApiError {
   return new ApiError(409, `the configuration has the tenant ${JSON.stringify(id)}, and wins`)
 }

@@ -22,7 +22,7 @@ export class TrafficHistory {
   private readonly counts: Uint32Array
   private readonly steps = new Float64Array(STEPS)
   private last: readonly number[]
-  private next = 0
+  private nextRow = 0
 
   /** `totals` are the current counter values. */
   constructor(totals: readonly number[]) {
@@ -32,39 +32,39 @@ export class TrafficHistory {
   }
 
   sample(totals: readonly number[], step: number): void {
-    const at = this.next * this.width
+    const offset = this.nextRow * this.width
     for (let i = 0; i < this.width; i++) {
       const [total, last] = [totals[i] as number, this.last[i] as number]
       // A counter that has decreased was reset.
-      this.counts[at + i] = total >= last ? total - last : total
+      this.counts[offset + i] = total >= last ? total - last : total
     }
-    this.steps[this.next] = step
+    this.steps[this.nextRow] = step
     this.last = totals
-    this.next = (this.next + 1) % STEPS
+    this.nextRow = (this.nextRow + 1) % STEPS
   }
 
   /** Sums the counts of all steps from `firstStep` on. */
-  totalSince(first: number): number[] {
+  totalSince(firstStep: number): number[] {
     const total = Array.from({ length: this.width }, () => 0)
     for (let row = 0; row < STEPS; row++) {
-      if ((this.steps[row] as number) < first) continue
-      const at = row * this.width
+      if ((this.steps[row] as number) < firstStep) continue
+      const offset = row * this.width
       for (let i = 0; i < this.width; i++) {
-        total[i] = (total[i] as number) + (this.counts[at + i] as number)
+        total[i] = (total[i] as number) + (this.counts[offset + i] as number)
       }
     }
     return total
   }
 
   /** Returns the steps from `firstStep` on, oldest first, omitting those with no counts. */
-  since(first: number): TrafficStep[] {
-    const found: TrafficStep[] = []
+  since(firstStep: number): TrafficStep[] {
+    const result: TrafficStep[] = []
     for (let i = 0; i < STEPS; i++) {
-      const row = (this.next + i) % STEPS
+      const row = (this.nextRow + i) % STEPS
       const step = this.steps[row] as number
       const counts = Array.from(this.counts.subarray(row * this.width, (row + 1) * this.width))
-      if (step >= first && counts.some((count) => count > 0)) found.push({ step, counts })
+      if (step >= firstStep && counts.some((count) => count > 0)) result.push({ step, counts })
     }
-    return found
+    return result
   }
 }

@@ -1,4 +1,4 @@
-import { missingNode } from '../../admin/api/members.ts'
+import { missingNode } from '../../admin/api/property-schemas.ts'
 import { operation } from '../../admin/api/operation.ts'
 import {
   integer,
@@ -7,13 +7,13 @@ import {
   number,
   object,
   optional,
-  table,
+  dictionary,
   text,
   time,
-  type ValueOf,
+  type InferValue,
 } from '../../admin/api/schema.ts'
 
-const statuses = table(
+const statuses = dictionary(
   'The number of complete responses from services, by status class such as `5xx`. Not ' +
     'counted by 0.2.0 nodes.',
   integer(''),
@@ -27,20 +27,27 @@ const point = object('TrafficPoint', 'The traffic in one 10-second interval.', {
   p50_ms: optional(number('The median latency. Omitted if there were no requests.')),
   p99_ms: optional(number('The 99th percentile latency.')),
   retries: integer('The number of requests retried on another upstream. Not tracked per endpoint.'),
-  limited: integer('The number of times that a limit rejected or closed something. Not tracked per endpoint.'),
+  limited: integer(
+    'The number of times that a limit rejected or closed something. Not tracked per endpoint.',
+  ),
 })
 
 const failing = object('FailingEndpoint', 'An endpoint with failed requests.', {
   endpoint_id: text('The endpoint ID.'),
   tenant_id: text("The endpoint's tenant; empty if it has none."),
-  requests: integer("The endpoint's requests in the last minute, counting only the nodes where some failed."),
-  errors: table('The number of errors, by reason.', integer('')),
+  requests: integer(
+    "The endpoint's requests in the last minute, counting only the nodes where some failed.",
+  ),
+  errors: dictionary('The number of errors, by reason.', integer('')),
   statuses,
 })
 
 const traffic = object('Traffic', 'The traffic of the last 15 minutes, on all nodes.', {
   points: list('One point per 10 seconds, oldest first, with no gaps.', point),
-  errors: table('The errors in these 15 minutes, by the same reasons as in the metrics.', integer('')),
+  errors: dictionary(
+    'The errors in these 15 minutes, by the same reasons as in the metrics.',
+    integer(''),
+  ),
   statuses,
   failing: list(
     'The 20 endpoints with the most errors and 5xx responses in the last minute. Empty when ' +
@@ -58,16 +65,16 @@ const endpointTraffic = object('EndpointTraffic', "Each endpoint's traffic in th
       endpoint_id: text('The endpoint ID.'),
       tenant_id: text("The endpoint's tenant; empty if it has none."),
       requests: integer('The number of completed requests.'),
-      errors: table('The number of errors, by reason.', integer('')),
+      errors: dictionary('The number of errors, by reason.', integer('')),
       statuses,
     }),
   ),
   missing_nodes: list('Nodes that did not respond. Their traffic is missing.', missingNode),
 })
 
-export type EndpointTrafficDocument = ValueOf<typeof endpointTraffic>
-export type TrafficPointDocument = ValueOf<typeof point>
-export type TrafficDocument = ValueOf<typeof traffic>
+export type EndpointTrafficDocument = InferValue<typeof endpointTraffic>
+export type TrafficPointDocument = InferValue<typeof point>
+export type TrafficDocument = InferValue<typeof traffic>
 
 export interface TrafficSearch {
   readonly endpoint?: string | undefined
@@ -75,7 +82,7 @@ export interface TrafficSearch {
   readonly node?: string | undefined
 }
 
-export interface TrafficSource {
+export interface TrafficReader {
   read(search: TrafficSearch): Promise<TrafficDocument>
   byEndpoint(): Promise<EndpointTrafficDocument>
 }
@@ -88,16 +95,16 @@ const getTraffic = operation({
   summary: 'Returns the requests, errors, statuses and latency of the last 15 minutes.',
   description:
     'Each point covers the requests that completed in its 10-second interval, and appears ' +
-      'one second after the interval ends. Points for a single endpoint are available only ' +
-      'while it has per-endpoint metrics (`proxy.endpoint_metrics`), for at most 1,000 ' +
-      'endpoints.',
+    'one second after the interval ends. Points for a single endpoint are available only ' +
+    'while it has per-endpoint metrics (`proxy.endpoint_metrics`), for at most 1,000 ' +
+    'endpoints.',
   query: {
     endpoint: optional(mayBeEmpty(text('Only the traffic of this endpoint.'))),
     tenant: mayBeEmpty(text("The endpoint's tenant.", { default: '' })),
     node: optional(mayBeEmpty(text('Only requests that clients sent to this node.'))),
   },
   response: traffic,
-  respond: async (source: TrafficSource, { query }) => source.read(query),
+  respond: async (view: TrafficReader, { query }) => view.read(query),
 })
 
 const getEndpointTraffic = operation({
@@ -107,7 +114,7 @@ const getEndpointTraffic = operation({
   scope: 'read',
   summary: "Returns each endpoint's requests and errors in the last minute.",
   response: endpointTraffic,
-  respond: async (source: TrafficSource) => source.byEndpoint(),
+  respond: async (view: TrafficReader) => view.byEndpoint(),
 })
 
 export const TRAFFIC_OPERATIONS = [getTraffic, getEndpointTraffic] as const

@@ -1,15 +1,15 @@
 import { expect, test } from 'vitest'
 import { STEP_MS, STEPS } from './traffic-history.ts'
-import { columnsOf, errorsOf, pointsOf, quantile, reportOf } from './traffic-points.ts'
+import { toColumns, sumErrors, buildPoints, quantile, toStepReport } from './traffic-points.ts'
 
 const latency = [8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2]
 const errors = [1, 0, 0, 0, 0, 0, 0, 3, 0]
 const statuses = [0, 4, 0, 0, 2]
 
 test('buildPoints: a point sums the counts of all nodes for its step', () => {
-  const one = reportOf({ step: 200, counts: columnsOf({ latency, errors, statuses }, [5, 6]) })
+  const one = toStepReport({ step: 200, counts: toColumns({ latency, errors, statuses }, [5, 6]) })
   const two = { ...one, errors: { invented_later: 1 }, statuses: undefined }
-  const points = pointsOf([one, two], 201)
+  const points = buildPoints([one, two], 201)
   expect(points).toHaveLength(STEPS)
   expect(points.at(-2)).toEqual({
     time: new Date(200 * STEP_MS).toISOString(),
@@ -22,11 +22,11 @@ test('buildPoints: a point sums the counts of all nodes for its step', () => {
     limited: 12,
   })
   expect(points.at(-1)).toMatchObject({ requests: 0, errors: 0, p50_ms: undefined })
-  expect(errorsOf([one, two])).toEqual({ no_upstreams: 1, client_closed: 3, invented_later: 1 })
+  expect(sumErrors([one, two])).toEqual({ no_upstreams: 1, client_closed: 3, invented_later: 1 })
 })
 
 test('toStepReport: per-endpoint reports have no retry or limit counts', () => {
-  const report = reportOf({ step: 1, counts: columnsOf({ latency, errors, statuses }, []) })
+  const report = toStepReport({ step: 1, counts: toColumns({ latency, errors, statuses }, []) })
   expect(report).toMatchObject({ retries: 0, limited: 0, errors: { client_closed: 3 } })
 })
 

@@ -26,63 +26,68 @@ export interface EndpointErrors extends Pick<StepReport, 'errors' | 'statuses'> 
   readonly requests: number
 }
 
-const ERRORS_AT = LATENCY_BUCKETS.length + 1
-const STATUSES_AT = ERRORS_AT + ERROR_CAUSES.length
-const OTHERS_AT = STATUSES_AT + STATUS_CLASSES.length
+const ERRORS_OFFSET = LATENCY_BUCKETS.length + 1
+const STATUSES_OFFSET = ERRORS_OFFSET + ERROR_CAUSES.length
+const EXTRAS_OFFSET = STATUSES_OFFSET + STATUS_CLASSES.length
 
 /**
  * Flattens totals into the columns of a TrafficHistory: latency, errors, statuses, then retries and
  * limits.
  */
-export function columnsOf(
+export function toColumns(
   { latency, errors, statuses }: TrafficTotals,
-  others: readonly number[],
+  extras: readonly number[],
 ): number[] {
-  return [...latency, ...errors, ...statuses, ...others]
+  return [...latency, ...errors, ...statuses, ...extras]
 }
 
-export function endpointErrorsOf(routeKey: RouteKey, counts: readonly number[]): EndpointErrors {
-  const { latency, errors, statuses = {} } = reportOf({ step: 0, counts })
+export function toEndpointErrors(routeKey: RouteKey, counts: readonly number[]): EndpointErrors {
+  const { latency, errors, statuses = {} } = toStepReport({ step: 0, counts })
   return { routeKey, requests: sum(latency), errors, statuses }
 }
 
-export function reportOf({ step, counts }: TrafficStep): StepReport {
-  const named = (names: readonly string[], at: number) =>
+export function toStepReport({ step, counts }: TrafficStep): StepReport {
+  const toNamedCounts = (names: readonly string[], offset: number) =>
     Object.fromEntries(
-      names.map((name, i) => [name, counts[at + i] ?? 0] as const).filter(([, count]) => count > 0),
+      names
+        .map((name, i) => [name, counts[offset + i] ?? 0] as const)
+        .filter(([, count]) => count > 0),
     )
-  const [retries = 0, limited = 0] = counts.slice(OTHERS_AT)
+  const [retries = 0, limited = 0] = counts.slice(EXTRAS_OFFSET)
   return {
     step,
-    latency: counts.slice(0, ERRORS_AT),
-    errors: named(ERROR_CAUSES, ERRORS_AT),
-    statuses: named(STATUS_CLASSES, STATUSES_AT),
+    latency: counts.slice(0, ERRORS_OFFSET),
+    errors: toNamedCounts(ERROR_CAUSES, ERRORS_OFFSET),
+    statuses: toNamedCounts(STATUS_CLASSES, STATUSES_OFFSET),
     retries,
     limited,
   }
 }
 
 /** Builds one point per step up to `lastStep`, summing the reports of all nodes. */
-export function pointsOf(reports: readonly StepReport[], last: number): TrafficPointDocument[] {
+export function buildPoints(
+  reports: readonly StepReport[],
+  lastStep: number,
+): TrafficPointDocument[] {
   const byStep = new Map<number, StepReport[]>()
   for (const report of reports) {
-    const others = byStep.get(report.step)
-    if (others === undefined) byStep.set(report.step, [report])
-    else others.push(report)
+    const stepReports = byStep.get(report.step)
+    if (stepReports === undefined) byStep.set(report.step, [report])
+    else stepReports.push(report)
   }
   return Array.from({ length: STEPS }, (_, i) => {
-    const step = last - STEPS + 1 + i
-    return pointOf(step, byStep.get(step) ?? [])
+    const step = lastStep - STEPS + 1 + i
+    return buildPoint(step, byStep.get(step) ?? [])
   })
 }
 
 /** Sums the errors in these reports by cause. */
-export function errorsOf(reports: readonly Pick<StepReport, 'errors'>[]): Record<string, number> {
+export function sumErrors(reports: readonly Pick<StepReport, 'errors'>[]): Record<string, number> {
   return sumByName(reports.map(({ errors }) => errors))
 }
 
 /** Sums the complete responses in these reports by status class. */
-export function statusesOf(
+export function sumStatuses(
   reports: readonly Pick<StepReport, 'statuses'>[],
 ): Record<string, number> {
   return sumByName(reports.map(({ statuses = {} }) => statuses))
@@ -101,14 +106,14 @@ export function sumByEndpoint(reports: readonly EndpointErrors[]): EndpointError
   const byEndpoint = new Map<RouteKey, EndpointErrors>()
   for (const report of reports) {
     const { routeKey } = report
-    const others = byEndpoint.get(routeKey) ?? { routeKey, requests: 0, errors: {} }
-    const requests = others.requests + report.requests
-    const both = [others, report]
+    const merged = byEndpoint.get(routeKey) ?? { routeKey, requests: 0, errors: {} }
+    const requests = merged.requests + report.requests
+    const both = [merged, report]
     byEndpoint.set(routeKey, {
       routeKey,
       requests,
-      errors: errorsOf(both),
-      statuses: statusesOf(both),
+      errors: sumErrors(both),
+      statuses: sumStatuses(both),
     })
   }
   return [...byEndpoint.values()]
@@ -118,26 +123,26 @@ export function sumByEndpoint(reports: readonly EndpointErrors[]): EndpointError
  * Returns the endpoints with the most errors and 5xx responses, with each endpoint's reports
  * merged.
  */
-export function mostErrors(reports: readonly EndpointErrors[], max: number): EndpointErrors[] {
-  const countOf = ({ errors, statuses }: EndpointErrors): number =>
+export function findTopFailing(reports: readonly EndpointErrors[], max: number): EndpointErrors[] {
+  const countFailures = ({ errors, statuses }: EndpointErrors): number =>
     sum(Object.values(errors)) + (statuses?.['5xx'] ?? 0)
   return sumByEndpoint(reports)
-    .filter((endpoint) => countOf(endpoint) > 0)
-    .toSorted((a, b) => countOf(b) - countOf(a))
+    .filter((endpoint) => countFailures(endpoint) > 0)
+    .toSorted((a, b) => countFailures(b) - countFailures(a))
     .slice(0, max)
 }
 
-function pointOf(step: number, reports: readonly StepReport[]): TrafficPointDocument {
-  const latency = Array.from({ length: ERRORS_AT }, (_, bucket) =>
+function buildPoint(step: number, reports: readonly StepReport[]): TrafficPointDocument {
+  const latency = Array.from({ length: ERRORS_OFFSET }, (_, bucket) =>
     sum(reports.map((report) => report.latency[bucket] ?? 0)),
   )
   return {
     time: new Date(step * STEP_MS).toISOString(),
     requests: sum(latency),
-    errors: sum(Object.values(errorsOf(reports))),
-    statuses: statusesOf(reports),
-    p50_ms: inMs(quantile(LATENCY_BUCKETS, latency, 0.5)),
-    p99_ms: inMs(quantile(LATENCY_BUCKETS, latency, 0.99)),
+    errors: sum(Object.values(sumErrors(reports))),
+    statuses: sumStatuses(reports),
+    p50_ms: toMs(quantile(LATENCY_BUCKETS, latency, 0.5)),
+    p99_ms: toMs(quantile(LATENCY_BUCKETS, latency, 0.99)),
     retries: sum(reports.map(({ retries }) => retries)),
     limited: sum(reports.map(({ limited }) => limited)),
   }
@@ -151,23 +156,23 @@ function pointOf(step: number, reports: readonly StepReport[]): TrafficPointDocu
 export function quantile(
   bounds: readonly number[],
   counts: readonly number[],
-  share: number,
+  fraction: number,
 ): number | undefined {
   const total = sum(counts)
   if (total === 0) return undefined
   let below = 0
   for (const [i, bound] of bounds.entries()) {
     const count = counts[i] as number
-    if (count > 0 && below + count >= total * share) {
+    if (count > 0 && below + count >= total * fraction) {
       const lower = i === 0 ? 0 : (bounds[i - 1] as number)
-      return lower + ((total * share - below) / count) * (bound - lower)
+      return lower + ((total * fraction - below) / count) * (bound - lower)
     }
     below += count
   }
   return bounds.at(-1)
 }
 
-function inMs(seconds: number | undefined): number | undefined {
+function toMs(seconds: number | undefined): number | undefined {
   return seconds === undefined ? undefined : Math.round(seconds * 10_000) / 10
 }
 

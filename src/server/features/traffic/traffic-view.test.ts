@@ -7,7 +7,7 @@ import { Metrics } from '../../../metrics/metrics.ts'
 import type { ErrorCause } from '../../../net/http/local-reply.ts'
 import type { EdgeRequest } from '../../edge/edge-request.ts'
 import { RequestTelemetry } from '../../proxy/request-telemetry.ts'
-import { routeKeyOf } from '../../tenants/route-key.ts'
+import { toRouteKey } from '../../tenants/route-key.ts'
 import { STEP_MS, STEPS } from './traffic-history.ts'
 import { TrafficView } from './traffic-view.ts'
 
@@ -34,12 +34,12 @@ function startNode() {
   const counts = { retries: 0, limited: 0 }
   const calls = new FakeCalls()
   const table = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
-  table.joined('n2', '10.0.0.2:8003', 0)
+  table.addNode('n2', '10.0.0.2:8003', 0)
   const view = new TrafficView({
     table,
     calls: calls.from('n1'),
     telemetry,
-    retryAllowance: {
+    retryBudget: {
       get sentCount() {
         return counts.retries
       },
@@ -65,9 +65,9 @@ function request(
       host: '',
       fields: [],
     } as unknown as EdgeRequest,
-    routeKey: routeKeyOf('', endpointId),
+    routeKey: toRouteKey('', endpointId),
     status: typeof end === 'string' ? 502 : end,
-    responseFields: [],
+    responseHeaders: [],
     requestBytes: 0,
     responseBytes: 0,
     attempts: 1,

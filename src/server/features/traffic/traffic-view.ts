@@ -5,20 +5,20 @@ import {
   type EndpointTrafficDocument,
   type TrafficDocument,
   type TrafficSearch,
-  type TrafficSource,
+  type TrafficReader,
   TRAFFIC_OPERATIONS,
 } from './traffic-operations.ts'
-import { routeKeyOf, splitRouteKey } from '../../tenants/route-key.ts'
+import { toRouteKey, splitRouteKey } from '../../tenants/route-key.ts'
 import { gather, reachableIds } from '../../rpc/gather.ts'
 import { STEP_MS, STEPS, TrafficHistory } from './traffic-history.ts'
 import {
-  columnsOf,
-  endpointErrorsOf,
-  errorsOf,
-  mostErrors,
-  pointsOf,
-  reportOf,
-  statusesOf,
+  toColumns,
+  toEndpointErrors,
+  sumErrors,
+  findTopFailing,
+  buildPoints,
+  toStepReport,
+  sumStatuses,
   sumByEndpoint,
   type EndpointErrors,
   type StepReport,
@@ -55,19 +55,19 @@ const ENDPOINTS_MAX = 1_000
  */
 const SAMPLE_DELAY_MS = 100
 /** The delay before a finished step is shown, by which time all nodes have sampled it. */
-const SHOWN_AFTER_MS = 1_000
+const PUBLISH_DELAY_MS = 1_000
 
 type TrafficViewOptions = Pick<
   NodeServices,
-  'table' | 'calls' | 'telemetry' | 'retryAllowance' | 'limits'
+  'table' | 'calls' | 'telemetry' | 'retryBudget' | 'limits'
 >
 
 /** Provides recent traffic statistics by sampling the metric counters. */
-export class TrafficView implements TrafficSource {
+export class TrafficView implements TrafficReader {
   readonly handlers = [
-    handler(TRAFFIC_CALL, (routeKey) => this.reportsHere(routeKey)),
-    handler(FAILING_CALL, () => mostErrors(this.minutesHere(), FAILING_MAX)),
-    handler(MINUTES_CALL, () => this.minutesHere()),
+    handler(TRAFFIC_CALL, (routeKey) => this.getLocalReports(routeKey)),
+    handler(FAILING_CALL, () => findTopFailing(this.getLocalLastMinute(), FAILING_MAX)),
+    handler(MINUTES_CALL, () => this.getLocalLastMinute()),
   ]
   private readonly options: TrafficViewOptions
   private readonly node: TrafficHistory
@@ -76,8 +76,8 @@ export class TrafficView implements TrafficSource {
 
   constructor(options: TrafficViewOptions) {
     this.options = options
-    this.node = new TrafficHistory(this.nodeTotals())
-    this.sampleLater()
+    this.node = new TrafficHistory(this.readNodeTotals())
+    this.scheduleSample()
   }
 
   close(): void {
@@ -87,17 +87,17 @@ export class TrafficView implements TrafficSource {
   async read({ endpoint, tenant, node }: TrafficSearch): Promise<TrafficDocument> {
     const { table, calls } = this.options
     const nodeIds = reachableIds(table, node)
-    const body = endpoint === undefined ? null : routeKeyOf(tenant, endpoint)
+    const body = endpoint === undefined ? null : toRouteKey(tenant, endpoint)
     const [{ results, missing }, failing] = await Promise.all([
       gather(calls, nodeIds, TRAFFIC_CALL, body),
-      endpoint === undefined ? this.failingAt(nodeIds) : [],
+      endpoint === undefined ? this.fetchFailing(nodeIds) : [],
     ])
-    const last = lastStep(SHOWN_AFTER_MS)
-    const shown = results.flat().filter(({ step }) => step > last - STEPS && step <= last)
+    const last = getLastStep(PUBLISH_DELAY_MS)
+    const visibleReports = results.flat().filter(({ step }) => step > last - STEPS && step <= last)
     return {
-      points: pointsOf(shown, last),
-      errors: errorsOf(shown),
-      statuses: statusesOf(shown),
+      points: buildPoints(visibleReports, last),
+      errors: sumErrors(visibleReports),
+      statuses: sumStatuses(visibleReports),
       failing,
       missing_nodes: missing,
     }
@@ -107,56 +107,59 @@ export class TrafficView implements TrafficSource {
     const { table, calls } = this.options
     const { results, missing } = await gather(calls, reachableIds(table), MINUTES_CALL, null)
     const busiest = sumByEndpoint(results.flat()).sort((a, b) => b.requests - a.requests)
-    return { endpoints: busiest.slice(0, ENDPOINTS_MAX).map(minuteOf), missing_nodes: missing }
+    return {
+      endpoints: busiest.slice(0, ENDPOINTS_MAX).map(toEndpointDocument),
+      missing_nodes: missing,
+    }
   }
 
   /** Fetches the failing endpoints from the given nodes. Older releases do not report any. */
-  private async failingAt(nodeIds: readonly string[]): Promise<TrafficDocument['failing']> {
+  private async fetchFailing(nodeIds: readonly string[]): Promise<TrafficDocument['failing']> {
     const { results } = await gather(this.options.calls, nodeIds, FAILING_CALL, null)
-    return mostErrors(results.flat(), FAILING_MAX).map(minuteOf)
+    return findTopFailing(results.flat(), FAILING_MAX).map(toEndpointDocument)
   }
 
-  private minutesHere(): readonly EndpointErrors[] {
-    const first = lastStep(0) - FAILING_STEPS + 1
+  private getLocalLastMinute(): readonly EndpointErrors[] {
+    const first = getLastStep(0) - FAILING_STEPS + 1
     return Array.from(this.endpoints, ([routeKey, history]) => {
-      return endpointErrorsOf(routeKey, history.totalSince(first))
+      return toEndpointErrors(routeKey, history.totalSince(first))
     })
   }
 
-  private reportsHere(routeKey: string | null): readonly StepReport[] {
+  private getLocalReports(routeKey: string | null): readonly StepReport[] {
     const history = routeKey === null ? this.node : this.endpoints.get(asRouteKey(routeKey))
-    return history?.since(lastStep(0) - STEPS).map(reportOf) ?? []
+    return history?.since(getLastStep(0) - STEPS).map(toStepReport) ?? []
   }
 
-  private sampleLater(): void {
-    const untilMs = STEP_MS - (Date.now() % STEP_MS) + SAMPLE_DELAY_MS
+  private scheduleSample(): void {
+    const delayMs = STEP_MS - (Date.now() % STEP_MS) + SAMPLE_DELAY_MS
     this.timer = setTimeout(() => {
-      this.sample(lastStep(0))
-      this.sampleLater()
-    }, untilMs).unref()
+      this.sample(getLastStep(0))
+      this.scheduleSample()
+    }, delayMs).unref()
   }
 
   private sample(step: number): void {
-    this.node.sample(this.nodeTotals(), step)
-    const counted = new Set<RouteKey>()
+    this.node.sample(this.readNodeTotals(), step)
+    const sampledKeys = new Set<RouteKey>()
     for (const [routeKey, totals] of this.options.telemetry.endpointTotals()) {
-      if (counted.size >= ENDPOINTS_MAX) break
-      counted.add(routeKey)
-      const columns = columnsOf(totals, [])
+      if (sampledKeys.size >= ENDPOINTS_MAX) break
+      sampledKeys.add(routeKey)
+      const columns = toColumns(totals, [])
       // The counters of an endpoint that first appeared during this step started at zero.
       const history = this.endpoints.get(routeKey) ?? new TrafficHistory(columns.map(() => 0))
       history.sample(columns, step)
       this.endpoints.set(routeKey, history)
     }
     for (const routeKey of this.endpoints.keys()) {
-      if (!counted.has(routeKey)) this.endpoints.delete(routeKey)
+      if (!sampledKeys.has(routeKey)) this.endpoints.delete(routeKey)
     }
   }
 
-  private nodeTotals(): number[] {
-    const { telemetry, retryAllowance, limits } = this.options
+  private readNodeTotals(): number[] {
+    const { telemetry, retryBudget, limits } = this.options
     const limited = limits.totals().reduce((sum, { total }) => sum + total, 0)
-    return columnsOf(telemetry.totals(), [retryAllowance.sentCount, limited])
+    return toColumns(telemetry.totals(), [retryBudget.sentCount, limited])
   }
 }
 
@@ -165,12 +168,12 @@ export const traffic = defineFeature({
   build: (node) => new TrafficView(node),
 })
 
-function minuteOf({ routeKey, requests, errors, statuses = {} }: EndpointErrors) {
+function toEndpointDocument({ routeKey, requests, errors, statuses = {} }: EndpointErrors) {
   const { tenantId, endpointId } = splitRouteKey(routeKey)
   return { endpoint_id: endpointId, tenant_id: tenantId, requests, errors, statuses }
 }
 
 /** Returns the latest step that ended at least `agoMs` ago. */
-function lastStep(agoMs: number): number {
+function getLastStep(agoMs: number): number {
   return Math.floor((Date.now() - agoMs) / STEP_MS) - 1
 }

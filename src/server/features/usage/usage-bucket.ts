@@ -1,5 +1,12 @@
-import { shaped } from '../../../std/shape.ts'
-import { addUsage, noUsage, rowOf, usageOf, type Usage, type UsageRow } from './usage-counts.ts'
+import { shapeValidator } from '../../../std/shape.ts'
+import {
+  addUsage,
+  createUsage,
+  toUsageRow,
+  parseUsageRow,
+  type Usage,
+  type UsageRow,
+} from './usage-counts.ts'
 
 export const HOUR_MS = 3_600_000
 
@@ -24,7 +31,7 @@ export interface BucketJson {
 }
 
 /** Validates a bucket from a file, the database or a peer. Returns undefined if it is malformed. */
-export const parseBucket = shaped({
+export const parseBucket = shapeValidator({
   sinceMs: 'integer',
   nodeId: 'text?',
   openAtMs: 'integer?',
@@ -67,18 +74,18 @@ export class UsageBucket {
    * may trim the row. An endpoint gets a new row only if `isServed`, so that clients cannot fill
    * the bucket with made-up names.
    */
-  of(tenantId: string, endpointId: string | undefined, isServed: boolean): Usage {
+  getCounters(tenantId: string, endpointId: string | undefined, isServed: boolean): Usage {
     let tenant = this.tenants.get(tenantId)
     if (tenant === undefined) {
-      tenant = { other: noUsage(), endpoints: new Map() }
+      tenant = { other: createUsage(), endpoints: new Map() }
       this.tenants.set(tenantId, tenant)
     }
     if (endpointId === undefined) return tenant.other
-    const known = tenant.endpoints.get(endpointId)
-    if (known !== undefined) return known
+    const existing = tenant.endpoints.get(endpointId)
+    if (existing !== undefined) return existing
     if (!isServed) return tenant.other
     if (this.endpointCount >= ENDPOINTS_MAX) this.trim()
-    const usage = noUsage()
+    const usage = createUsage()
     tenant.endpoints.set(endpointId, usage)
     this.endpointCount += 1
     return usage
@@ -91,8 +98,8 @@ export class UsageBucket {
 
   toJson(): BucketJson {
     const tenants = Array.from(this.tenants, ([tenantId, { other, endpoints }]) => {
-      const rows = Array.from(endpoints, ([id, usage]) => [id, rowOf(usage)] as const)
-      return [tenantId, rowOf(other), rows] as const
+      const rows = Array.from(endpoints, ([id, usage]) => [id, toUsageRow(usage)] as const)
+      return [tenantId, toUsageRow(other), rows] as const
     })
     return { sinceMs: this.sinceMs, tenants }
   }
@@ -102,11 +109,11 @@ export class UsageBucket {
     const counts = Array.from(this.tenants.values()).flatMap(({ endpoints }) =>
       Array.from(endpoints.values(), ({ requests }) => requests),
     )
-    const least = counts.toSorted((a, b) => b - a)[ENDPOINTS_KEPT - 1] ?? 0
-    let ties = ENDPOINTS_KEPT - counts.filter((count) => count > least).length
+    const threshold = counts.toSorted((a, b) => b - a)[ENDPOINTS_KEPT - 1] ?? 0
+    let ties = ENDPOINTS_KEPT - counts.filter((count) => count > threshold).length
     for (const { endpoints, other } of this.tenants.values()) {
       for (const [endpointId, usage] of endpoints) {
-        if (usage.requests > least || (usage.requests === least && ties-- > 0)) continue
+        if (usage.requests > threshold || (usage.requests === threshold && ties-- > 0)) continue
         addUsage(other, usage)
         endpoints.delete(endpointId)
         this.endpointCount -= 1
@@ -119,7 +126,7 @@ export class UsageBucket {
  * Returns the sum of all counts in a bucket, which acts as its version: a newer copy never has a
  * lower weight.
  */
-export function weightOf({ tenants }: BucketJson): number {
+export function computeWeight({ tenants }: BucketJson): number {
   let weight = 0
   for (const [, other, endpoints] of tenants) {
     for (const row of [other, ...endpoints.map(([, counts]) => counts)]) {
@@ -130,11 +137,12 @@ export function weightOf({ tenants }: BucketJson): number {
 }
 
 /** Yields each row of a bucket. `endpointId` is undefined for a tenant's `other` row. */
-export function* rowsOf({
+export function* iterateRows({
   tenants,
 }: BucketJson): Generator<{ tenantId: string; endpointId: string | undefined; usage: Usage }> {
   for (const [tenantId, other, endpoints] of tenants) {
-    yield { tenantId, endpointId: undefined, usage: usageOf(other) }
-    for (const [endpointId, row] of endpoints) yield { tenantId, endpointId, usage: usageOf(row) }
+    yield { tenantId, endpointId: undefined, usage: parseUsageRow(other) }
+    for (const [endpointId, row] of endpoints)
+      yield { tenantId, endpointId, usage: parseUsageRow(row) }
   }
 }

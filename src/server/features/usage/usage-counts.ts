@@ -23,7 +23,7 @@ export interface Usage extends Record<Column, number> {
 /** The serialized form of a Usage, in COLUMNS order. */
 export type UsageRow = readonly number[]
 
-export function noUsage(): Usage {
+export function createUsage(): Usage {
   return { requests: 0, receivedBytes: 0, sentBytes: 0, connectionMs: 0, tunnelMs: 0 }
 }
 
@@ -31,13 +31,13 @@ export function addUsage(to: Usage, from: Readonly<Usage>): void {
   for (const column of COLUMNS) to[column] += from[column]
 }
 
-export function rowOf(usage: Readonly<Usage>): UsageRow {
+export function toUsageRow(usage: Readonly<Usage>): UsageRow {
   return COLUMNS.map((column) => usage[column])
 }
 
 /** Parses a row. A missing or non-integer value counts as 0. */
-export function usageOf(row: UsageRow): Usage {
-  const usage = noUsage()
+export function parseUsageRow(row: UsageRow): Usage {
+  const usage = createUsage()
   for (const [i, column] of COLUMNS.entries()) {
     const value = row[i]
     if (Number.isSafeInteger(value)) usage[column] = value as number

@@ -1,6 +1,6 @@
-import { shaped } from '../../../std/shape.ts'
+import { shapeValidator } from '../../../std/shape.ts'
 import { defineCall } from '../../rpc/call.ts'
-import { hourMsOf, isNewer, type BucketEntry } from './usage-store.ts'
+import { parseHourMs, isNewer, type BucketEntry } from './usage-store.ts'
 
 export interface Period {
   /** Unix time in ms. A period includes every hour that it overlaps. */
@@ -9,7 +9,7 @@ export interface Period {
 }
 
 /** The ID of a bucket that is known to have existed, and the node that recorded it. */
-export interface BucketName {
+export interface BucketRef {
   readonly id: string
   readonly nodeId: string
 }
@@ -24,7 +24,7 @@ export interface UsageIndex {
   /** The IDs of the buckets that the node's processes are currently writing to. */
   readonly counting?: readonly string[]
   /** Buckets that may be lost. They count as lost unless some index lists them in `sheets`. */
-  readonly lost?: readonly BucketName[]
+  readonly lost?: readonly BucketRef[]
   /**
    * The node's role in replication. `takes`: it serves and fetches copies. `gives`: it is shutting
    * down and only serves them.
@@ -34,7 +34,7 @@ export interface UsageIndex {
 
 export const INDEX_CALL = defineCall<Period, UsageIndex>({
   name: 'usage.index',
-  parse: shaped({ fromMs: 'integer', toMs: 'integer' }),
+  parse: shapeValidator({ fromMs: 'integer', toMs: 'integer' }),
   merge: 'primary',
 })
 
@@ -45,15 +45,15 @@ interface NewestCopy {
 }
 
 /** Finds the newest copy of each bucket, by ID. Holders are listed in the order of `indexes`. */
-export function newestCopies(indexes: readonly UsageIndex[]): Map<string, NewestCopy> {
+export function findNewestCopies(indexes: readonly UsageIndex[]): Map<string, NewestCopy> {
   const newest = new Map<string, NewestCopy>()
   for (const index of indexes) {
     for (const entry of index.sheets) {
-      const known = newest.get(entry.id)
-      if (known === undefined || isNewer(entry, known.entry)) {
+      const current = newest.get(entry.id)
+      if (current === undefined || isNewer(entry, current.entry)) {
         newest.set(entry.id, { entry, holders: [index] })
-      } else if (!isNewer(known.entry, entry)) {
-        known.holders.push(index)
+      } else if (!isNewer(current.entry, entry)) {
+        current.holders.push(index)
       }
     }
   }
@@ -73,20 +73,20 @@ interface Gap {
  *   process has died or is unreachable, and the counts since that copy are missing.
  * - A bucket is known to have existed, but no index has a copy. Its whole hour is missing.
  */
-export function gapsOf(indexes: readonly UsageIndex[]): Gap[] {
-  const newest = newestCopies(indexes)
-  const counting = new Set(indexes.flatMap((index) => index.counting ?? []))
+export function findGaps(indexes: readonly UsageIndex[]): Gap[] {
+  const newest = findNewestCopies(indexes)
+  const activeIds = new Set(indexes.flatMap((index) => index.counting ?? []))
   const gaps = new Map<string, Gap>()
   const add = (id: string, nodeId: string, sinceMs: number): void => {
-    const key = `${hourMsOf(id)} ${nodeId}`
+    const key = `${parseHourMs(id)} ${nodeId}`
     if (sinceMs < (gaps.get(key)?.sinceMs ?? Infinity)) gaps.set(key, { nodeId, sinceMs })
   }
   for (const [id, { entry }] of newest) {
     const { nodeId = '', openAtMs } = entry
-    if (openAtMs !== undefined && !counting.has(id)) add(id, nodeId, openAtMs)
+    if (openAtMs !== undefined && !activeIds.has(id)) add(id, nodeId, openAtMs)
   }
   for (const { id, nodeId } of indexes.flatMap(({ lost = [] }) => lost)) {
-    if (!newest.has(id)) add(id, nodeId, hourMsOf(id))
+    if (!newest.has(id)) add(id, nodeId, parseHourMs(id))
   }
   return [...gaps.values()].toSorted((a, b) => a.sinceMs - b.sinceMs)
 }

@@ -1,21 +1,25 @@
 import { randomBytes } from 'node:crypto'
 import { setImmediate as nextTick } from 'node:timers/promises'
 import { describeError } from '../../../std/errors.ts'
-import { shaped } from '../../../std/shape.ts'
+import { shapeValidator } from '../../../std/shape.ts'
 import { defineCall, noBody, type CallHandler, handler } from '../../rpc/call.ts'
 import type { NodeServices } from '../feature.ts'
 import type { UsageMeter } from './usage-meter.ts'
 import { HOUR_MS, type BucketJson } from './usage-bucket.ts'
-import { SAVE_MS, UsageCopies, type UsageCopiesOptions } from './usage-copies.ts'
+import {
+  SAVE_INTERVAL_MS,
+  UsageReplicator,
+  type UsageReplicatorOptions,
+} from './usage-replicator.ts'
 import { INDEX_CALL, type Period, type UsageIndex } from './usage-index.ts'
-import { hourMsOf, UsageStore, type SentBucket } from './usage-store.ts'
+import { parseHourMs, UsageStore, type SentBucket } from './usage-store.ts'
 import { UsageSum, type UsageFilter, type UsageSumJson } from './usage-sum.ts'
 import type { UsageTable } from './usage-table.ts'
 
 /** RPC that sums the buckets with the given IDs. */
 export const SUM_CALL = defineCall<SumRequest, UsageSumJson>({
   name: 'usage.sum',
-  parse: shaped({ ids: 'list', tenant: 'text?', endpoint: 'text?' }),
+  parse: shapeValidator({ ids: 'list', tenant: 'text?', endpoint: 'text?' }),
   merge: 'primary',
 })
 
@@ -23,7 +27,7 @@ export const SUM_CALL = defineCall<SumRequest, UsageSumJson>({
  * RPC that stores buckets on a node. Sent by the node's own processes, and by a peer that is
  * shutting down.
  */
-const KEEP_CALL = defineCall<readonly SentBucket[], void>({
+const STORE_CALL = defineCall<readonly SentBucket[], void>({
   name: 'usage.keep',
   parse: (body) => (Array.isArray(body) ? (body as SentBucket[]) : undefined),
   needsSecret: true,
@@ -31,7 +35,7 @@ const KEEP_CALL = defineCall<readonly SentBucket[], void>({
 })
 
 /** RPC that fetches the current hour's bucket from each process of the local node. */
-const HOUR_CALL = defineCall<null, readonly SentBucket[]>({
+const CURRENT_HOUR_CALL = defineCall<null, readonly SentBucket[]>({
   name: 'usage.hour',
   parse: noBody,
   needsSecret: true,
@@ -45,7 +49,7 @@ const TICK_MS = 1_000
  * The maximum number of endpoints (the busiest) in a SUM_CALL response. Tenants are never
  * truncated.
  */
-const ENDPOINTS_SENT = 5_000
+const SUM_ENDPOINTS_MAX = 5_000
 
 interface SumRequest extends UsageFilter {
   readonly ids: readonly unknown[]
@@ -55,19 +59,19 @@ interface SumRequest extends UsageFilter {
  * Connects a process's meter to its node's ledger. `handler` serves the ledger's requests for the
  * current bucket, `send` pushes that bucket, and `end` pushes its final copy.
  */
-export function meterReporter(
+export function createMeterReporter(
   { nodeId, calls }: Pick<NodeServices, 'nodeId' | 'calls'>,
   meter: UsageMeter,
 ): { readonly handler: CallHandler; send(): Promise<void>; end(): Promise<void> } {
   const processId = randomBytes(8).toString('hex')
   let hasEnded = false
-  const sent = (bucket: BucketJson): SentBucket[] => [
-    [UsageStore.idOf(bucket, processId), { ...bucket, nodeId }],
+  const toPayload = (bucket: BucketJson): SentBucket[] => [
+    [UsageStore.makeId(bucket, processId), { ...bucket, nodeId }],
   ]
   const read = () => ({ ...meter.read(), openAtMs: hasEnded ? undefined : Date.now() })
   // The RPC fails only if the primary process is gone, in which case this process exits too.
   const send = async (bucket: BucketJson = read()) =>
-    calls.call(nodeId, KEEP_CALL, sent(bucket)).catch(() => {})
+    calls.call(nodeId, STORE_CALL, toPayload(bucket)).catch(() => {})
   // Also send the new hour's bucket right away, because a lost bucket only shows as a gap if it was
   // known.
   meter.onHourEnd((bucket) => void send(bucket).then(async () => send()))
@@ -75,10 +79,10 @@ export function meterReporter(
     hasEnded = true
     await send()
   }
-  return { handler: handler(HOUR_CALL, () => sent(read())), send, end }
+  return { handler: handler(CURRENT_HOUR_CALL, () => toPayload(read())), send, end }
 }
 
-interface UsageLedgerOptions extends UsageCopiesOptions {
+interface UsageLedgerOptions extends UsageReplicatorOptions {
   readonly database?: UsageTable | undefined
   /**
    * The clock used to expire buckets, so that a fast local clock cannot erase any
@@ -101,22 +105,22 @@ interface UsageLedgerOptions extends UsageCopiesOptions {
  */
 export class UsageLedger {
   readonly handlers: readonly CallHandler[]
-  readonly copies: UsageCopies
+  readonly copies: UsageReplicator
   private readonly options: UsageLedgerOptions
   private readonly timers: NodeJS.Timeout[] = []
   private isClosing = false
 
   constructor(options: UsageLedgerOptions) {
     this.options = options
-    this.copies = new UsageCopies(options)
+    this.copies = new UsageReplicator(options)
     this.handlers = [
       this.copies.handler,
-      handler(INDEX_CALL, async (period, { nodeId }) => this.index(period, nodeId)),
+      handler(INDEX_CALL, async (period, { nodeId }) => this.buildIndex(period, nodeId)),
       handler(SUM_CALL, async (request) => this.sum(request)),
-      handler(KEEP_CALL, async (buckets, { nodeId }) => {
-        const isOwn = nodeId === options.nodeId
-        if (this.isClosing && !isOwn) throw new Error('the node is leaving, too')
-        await this.keep(buckets)
+      handler(STORE_CALL, async (buckets, { nodeId }) => {
+        const isLocal = nodeId === options.nodeId
+        if (this.isClosing && !isLocal) throw new Error('the node is leaving, too')
+        await this.storeBuckets(buckets)
       }),
     ]
   }
@@ -124,7 +128,7 @@ export class UsageLedger {
   /** Loads the buckets from `state_dir` and starts periodic saving. */
   async load(): Promise<void> {
     await this.options.store.load()
-    this.timers.push(setInterval(() => void this.save(), SAVE_MS).unref())
+    this.timers.push(setInterval(() => void this.save(), SAVE_INTERVAL_MS).unref())
   }
 
   /** Fetches the buckets that only one node has, and starts periodic replication. */
@@ -152,36 +156,39 @@ export class UsageLedger {
   private async save(): Promise<void> {
     const { store, database, certainMs, logger } = this.options
     try {
-      await this.keep(await this.collectCurrent())
+      await this.storeBuckets(await this.collectCurrent())
       await database?.save(store, Date.now(), certainMs())
     } catch (error) {
       logger.error('usage not saved', { reason: describeError(error) })
     }
-    await store.forget(certainMs())
+    await store.evict(certainMs())
   }
 
   /** Collects each process's current bucket. During shutdown they are marked as final. */
   private async collectCurrent(): Promise<readonly SentBucket[]> {
     const { nodeId, calls } = this.options
-    const buckets = await calls.call(nodeId, HOUR_CALL, null)
+    const buckets = await calls.call(nodeId, CURRENT_HOUR_CALL, null)
     if (!this.isClosing) return buckets
     return Array.from(buckets, ([id, bucket]) => [id, { ...bucket, openAtMs: undefined }])
   }
 
   /** Lists this node's buckets, after collecting the current ones from its processes. */
-  private async index({ fromMs, toMs }: Period, callerId: string): Promise<UsageIndex> {
+  private async buildIndex({ fromMs, toMs }: Period, callerId: string): Promise<UsageIndex> {
     const { nodeId, store } = this.options
-    const counted = await this.collectCurrent()
-    for (const [id, bucket] of counted) store.hold(id, bucket)
+    const currentBuckets = await this.collectCurrent()
+    for (const [id, bucket] of currentBuckets) store.put(id, bucket)
     // For a local query, list every known bucket and let `findGaps` pick those that no node has. A
     // loss then shows up immediately, rather than after the next replication round.
-    const names = callerId === nodeId ? [...this.copies.known.values()] : this.copies.lost
+    const bucketRefs =
+      callerId === nodeId ? [...this.copies.knownBuckets.values()] : this.copies.lost
     return {
       nodeId,
       sheets: store.entries(fromMs, toMs),
       sinceMs: store.sinceMs,
-      counting: counted.map(([id]) => id),
-      lost: names.filter(({ id }) => hourMsOf(id) + HOUR_MS > fromMs && hourMsOf(id) < toMs),
+      counting: currentBuckets.map(([id]) => id),
+      lost: bucketRefs.filter(
+        ({ id }) => parseHourMs(id) + HOUR_MS > fromMs && parseHourMs(id) < toMs,
+      ),
       copies: this.isClosing ? 'gives' : 'takes',
     }
   }
@@ -194,12 +201,12 @@ export class UsageLedger {
       // Summing two weeks of buckets takes a while, so yield to the event loop after each one.
       await nextTick()
     }
-    return sum.toJson(ENDPOINTS_SENT)
+    return sum.toJson(SUM_ENDPOINTS_MAX)
   }
 
-  private async keep(buckets: readonly SentBucket[]): Promise<void> {
+  private async storeBuckets(buckets: readonly SentBucket[]): Promise<void> {
     const { store } = this.options
-    for (const [id, bucket] of buckets) store.hold(id, bucket)
+    for (const [id, bucket] of buckets) store.put(id, bucket)
     await Promise.all(buckets.map(async ([id]) => store.save(id)))
   }
 
@@ -215,7 +222,7 @@ export class UsageLedger {
     let reason: string | undefined
     for (const { id } of peers) {
       try {
-        return await this.handTo(id)
+        return await this.sendBucketsTo(id)
       } catch (error) {
         reason = describeError(error)
       }
@@ -225,11 +232,11 @@ export class UsageLedger {
   }
 
   /** Sends a peer the buckets that it lacks or has older copies of. */
-  private async handTo(nodeId: string): Promise<void> {
+  private async sendBucketsTo(nodeId: string): Promise<void> {
     const { calls, store } = this.options
     const period: Period = { fromMs: 0, toMs: Date.now() }
     const { sheets } = await calls.call(nodeId, INDEX_CALL, period)
     const missing = store.newerThan(sheets, period.fromMs, period.toMs)
-    for (const batch of store.batches(missing)) await calls.call(nodeId, KEEP_CALL, batch)
+    for (const batch of store.batches(missing)) await calls.call(nodeId, STORE_CALL, batch)
   }
 }

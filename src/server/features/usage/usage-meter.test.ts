@@ -1,7 +1,7 @@
 import { beforeEach, expect, test, vi } from 'vitest'
 import { UsageMeter } from './usage-meter.ts'
-import { ENDPOINTS_KEPT, rowsOf, type BucketJson } from './usage-bucket.ts'
-import { addUsage, noUsage, type Usage } from './usage-counts.ts'
+import { ENDPOINTS_KEPT, iterateRows, type BucketJson } from './usage-bucket.ts'
+import { addUsage, createUsage, type Usage } from './usage-counts.ts'
 
 const START = Date.parse('2026-07-01T12:59:00Z')
 const SHOP = { tenantId: 'acme', endpointId: 'shop' }
@@ -14,7 +14,7 @@ beforeEach(() => {
 /** `acme/shop` and `acme/` for the rest of a tenant. */
 function usageIn(bucket: BucketJson): Record<string, Partial<Usage>> {
   return Object.fromEntries(
-    Array.from(rowsOf(bucket), ({ tenantId, endpointId = '', usage }) => [
+    Array.from(iterateRows(bucket), ({ tenantId, endpointId = '', usage }) => [
       `${tenantId}/${endpointId}`,
       Object.fromEntries(Object.entries(usage).filter(([, count]) => count > 0)),
     ]),
@@ -75,8 +75,8 @@ test('UsageMeter: with many endpoints, the busiest keep their rows and the total
   const ask = (i: number) => meter.finished({ request: { endpointId: `e${i}` }, attempts: 1 }, use)
   for (let i = 0; i < 10; i++) ask(i)
   for (let i = 0; i < 2 * ENDPOINTS_KEPT + 1; i++) ask(i)
-  const rows = [...rowsOf(meter.read())]
-  const total = noUsage()
+  const rows = [...iterateRows(meter.read())]
+  const total = createUsage()
   for (const { usage } of rows) addUsage(total, usage)
   expect(total).toMatchObject({ requests: 2_011, receivedBytes: 2_011 })
   expect(rows).toHaveLength(1 + ENDPOINTS_KEPT + 1)

@@ -1,4 +1,4 @@
-import type { RequestUse, RequestWatcher } from '../../proxy/request-telemetry.ts'
+import type { RequestUsage, RequestWatcher } from '../../proxy/request-telemetry.ts'
 import type { Usage } from './usage-counts.ts'
 import { HOUR_MS, UsageBucket, type BucketJson } from './usage-bucket.ts'
 
@@ -6,23 +6,23 @@ import { HOUR_MS, UsageBucket, type BucketJson } from './usage-bucket.ts'
  * A request on the proxy port. The same object is passed to `connected` and `finished`, which links
  * the two calls.
  */
-interface Request {
+interface MeteredRequest {
   readonly tenantId?: string | undefined
   /** Undefined if the request was rejected before an endpoint was resolved. */
   readonly endpointId: string | undefined
 }
 
-interface Counted {
-  readonly request: Request
+interface RequestOutcome {
+  readonly request: MeteredRequest
   /** The number of upstreams tried; 0 if the request was rejected or there were none. */
   readonly attempts: number
 }
 
 interface OpenConnection {
   /** Returns the connection's total usage so far. */
-  readonly read: () => RequestUse
+  readonly read: () => RequestUsage
   /** The part of that usage that has already been added to a bucket. */
-  counted: RequestUse
+  counted: RequestUsage
 }
 
 interface OpenTunnel {
@@ -32,7 +32,7 @@ interface OpenTunnel {
   countedUntilMs: number
 }
 
-const NO_USE: RequestUse = { requestBytes: 0, responseBytes: 0, durationMs: 0 }
+const NO_USE: RequestUsage = { requestBytes: 0, responseBytes: 0, durationMs: 0 }
 
 /**
  * Meters the usage of tenants and endpoints in this process, in one bucket per hour.
@@ -44,13 +44,13 @@ const NO_USE: RequestUse = { requestBytes: 0, responseBytes: 0, durationMs: 0 }
 export class UsageMeter implements RequestWatcher {
   readonly isActive = true
   private bucket = new UsageBucket(Date.now())
-  private readonly connections = new Map<Request, OpenConnection>()
+  private readonly connections = new Map<MeteredRequest, OpenConnection>()
   private readonly tunnels = new Set<OpenTunnel>()
-  private hourEnded: (bucket: BucketJson) => void = () => {}
+  private hourEndCallback: (bucket: BucketJson) => void = () => {}
 
   /** Sets the callback that receives the final copy of each bucket when its hour ends. */
   onHourEnd(handler: (bucket: BucketJson) => void): void {
-    this.hourEnded = handler
+    this.hourEndCallback = handler
   }
 
   /** Returns a snapshot of the current hour's bucket. */
@@ -60,16 +60,16 @@ export class UsageMeter implements RequestWatcher {
     return this.bucket.toJson()
   }
 
-  finished({ request, attempts }: Counted, use: RequestUse): void {
+  finished({ request, attempts }: RequestOutcome, use: RequestUsage): void {
     this.rollOver()
-    const usage = this.usageOf(request, attempts > 0)
+    const usage = this.getCounters(request, attempts > 0)
     usage.requests += 1
     const connection = this.connections.get(request)
     if (connection !== undefined) this.connections.delete(request)
     addUse(usage, use, connection?.counted ?? NO_USE)
   }
 
-  connected({ request }: Counted, read: () => RequestUse): void {
+  connected({ request }: RequestOutcome, read: () => RequestUsage): void {
     this.connections.set(request, { read, counted: NO_USE })
   }
 
@@ -81,17 +81,17 @@ export class UsageMeter implements RequestWatcher {
     this.tunnels.add(tunnel)
     return () => {
       this.rollOver()
-      this.addTime(tunnel)
+      this.addTunnelTime(tunnel)
       this.tunnels.delete(tunnel)
     }
   }
 
   /** Starts a new bucket if the hour is over, or if the clock was set back by more than an hour. */
   private rollOver(): void {
-    const leftMs = this.bucket.endMs - Date.now()
-    if (leftMs > 0 && leftMs <= 2 * HOUR_MS) return
+    const remainingMs = this.bucket.endMs - Date.now()
+    if (remainingMs > 0 && remainingMs <= 2 * HOUR_MS) return
     this.countOpen()
-    this.hourEnded(this.bucket.toJson())
+    this.hourEndCallback(this.bucket.toJson())
     this.bucket = new UsageBucket(Date.now())
   }
 
@@ -99,26 +99,26 @@ export class UsageMeter implements RequestWatcher {
   private countOpen(): void {
     for (const [request, connection] of this.connections) {
       const use = connection.read()
-      addUse(this.usageOf(request, true), use, connection.counted)
+      addUse(this.getCounters(request, true), use, connection.counted)
       connection.counted = use
     }
-    for (const tunnel of this.tunnels) this.addTime(tunnel)
+    for (const tunnel of this.tunnels) this.addTunnelTime(tunnel)
   }
 
-  private usageOf({ tenantId = '', endpointId }: Request, isServed: boolean): Usage {
-    return this.bucket.of(tenantId, endpointId, isServed)
+  private getCounters({ tenantId = '', endpointId }: MeteredRequest, isServed: boolean): Usage {
+    return this.bucket.getCounters(tenantId, endpointId, isServed)
   }
 
-  private addTime(tunnel: OpenTunnel): void {
+  private addTunnelTime(tunnel: OpenTunnel): void {
     const { tenantId, endpointId, countedUntilMs } = tunnel
     const elapsedMs = Math.floor(performance.now() - countedUntilMs)
     tunnel.countedUntilMs += elapsedMs
-    this.bucket.of(tenantId, endpointId, this.bucket.hasRoom).tunnelMs += elapsedMs
+    this.bucket.getCounters(tenantId, endpointId, this.bucket.hasRoom).tunnelMs += elapsedMs
   }
 }
 
 /** Adds the part of `use` that is not already in `counted`. */
-function addUse(usage: Usage, use: RequestUse, counted: RequestUse): void {
+function addUse(usage: Usage, use: RequestUsage, counted: RequestUsage): void {
   usage.receivedBytes += use.requestBytes - counted.requestBytes
   usage.sentBytes += use.responseBytes - counted.responseBytes
   // Round the totals rather than their difference, so that rounding errors do not accumulate.

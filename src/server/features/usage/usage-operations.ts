@@ -1,4 +1,4 @@
-import { missingNode } from '../../admin/api/members.ts'
+import { missingNode } from '../../admin/api/property-schemas.ts'
 import { operation } from '../../admin/api/operation.ts'
 import {
   integer,
@@ -8,14 +8,16 @@ import {
   optional,
   text,
   time,
-  type ValueOf,
+  type InferValue,
 } from '../../admin/api/schema.ts'
 import { parseTime } from '../../admin/api/parse-time.ts'
 import type { UsageFilter } from './usage-sum.ts'
 
 const counts = {
   requests: integer('The number of completed requests and connections.'),
-  received_bytes: integer('Bytes received from clients: request heads, request bodies and connection data.'),
+  received_bytes: integer(
+    'Bytes received from clients: request heads, request bodies and connection data.',
+  ),
   sent_bytes: integer('Bytes sent to clients: response bodies and connection data.'),
   connection_seconds: integer('The total duration of requests and connections.'),
   tunnel_seconds: integer('The total time that tunnels were connected.'),
@@ -40,15 +42,20 @@ const gap = object('UsageGap', 'Usage data that no reachable node has.', {
 const usage = object('Usage', 'The usage across all nodes.', {
   from: time('The start of the first hour included.'),
   to: time('The end of the last hour included, which may be in the future.'),
-  counted_since: time('When the earliest data on any node was recorded. Nothing is known about earlier usage.'),
+  counted_since: time(
+    'When the earliest data on any node was recorded. Nothing is known about earlier usage.',
+  ),
   total: object('', 'The overall total.', counts),
   tenants: list('The tenants, sorted by request count in descending order.', tenantUsage),
   endpoints: list('The endpoints with the most requests.', endpointUsage),
   gaps: list('Known gaps in the data, oldest first. Empty if no data is known to be missing.', gap),
-  missing_nodes: list('Nodes that did not respond. Their most recent usage is missing.', missingNode),
+  missing_nodes: list(
+    'Nodes that did not respond. Their most recent usage is missing.',
+    missingNode,
+  ),
 })
 
-export type UsageDocument = ValueOf<typeof usage>
+export type UsageDocument = InferValue<typeof usage>
 export type UsageCountsDocument = UsageDocument['total']
 
 export interface UsageSearch extends UsageFilter {
@@ -59,7 +66,7 @@ export interface UsageSearch extends UsageFilter {
   readonly limit: number
 }
 
-export interface UsageSource {
+export interface UsageReader {
   read(search: UsageSearch): Promise<UsageDocument>
 }
 
@@ -68,12 +75,13 @@ const getUsage = operation({
   method: 'GET',
   path: '/usage',
   scope: 'read',
-  summary: 'Returns the usage of tenants and endpoints, which is recorded per hour and kept for two ' +
+  summary:
+    'Returns the usage of tenants and endpoints, which is recorded per hour and kept for two ' +
     'weeks.',
   description:
     "The counts match the proxy port's access logs. The period is rounded to whole UTC " +
-      'hours: it includes the hour that contains `from`, and every hour that starts between ' +
-      '`from` and `to`.',
+    'hours: it includes the hour that contains `from`, and every hour that starts between ' +
+    '`from` and `to`.',
   query: {
     from: optional(time('The start of the period. Defaults to two weeks ago.')),
     to: optional(time('The end of the period. Defaults to now.')),
@@ -81,12 +89,18 @@ const getUsage = operation({
       mayBeEmpty(text('Only this tenant; empty for usage that belongs to no tenant.')),
     ),
     endpoint: optional(mayBeEmpty(text('Only endpoints with this name.'))),
-    limit: integer('The maximum number of endpoints to return.', { minimum: 0, maximum: 1_000, default: 100 }),
+    limit: integer('The maximum number of endpoints to return.', {
+      minimum: 0,
+      maximum: 1_000,
+      default: 100,
+    }),
   },
   response: usage,
-  respond: async (source: UsageSource, { query: { from, to, ...search } }) => {
-    const [fromMs, toMs] = [from, to].map((at) => (at === undefined ? at : parseTime(at)))
-    return source.read({ ...search, fromMs, toMs })
+  respond: async (reader: UsageReader, { query: { from, to, ...search } }) => {
+    const [fromMs, toMs] = [from, to].map((timestamp) =>
+      timestamp === undefined ? timestamp : parseTime(timestamp),
+    )
+    return reader.read({ ...search, fromMs, toMs })
   },
 })
 

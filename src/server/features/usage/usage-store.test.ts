@@ -4,34 +4,34 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { RecordingLogger } from '../../../../test/support/recording-logger.ts'
 import { HOUR_MS, type BucketJson } from './usage-bucket.ts'
-import { KEPT_MS, UsageStore } from './usage-store.ts'
+import { RETENTION_MS, UsageStore } from './usage-store.ts'
 
 const NOON = Date.parse('2026-07-01T12:00:00Z')
 const PROCESS = '0123456789abcdef'
 
 function bucketOf(sinceMs: number, requests: number): [id: string, bucket: BucketJson] {
   const bucket: BucketJson = { sinceMs, tenants: [['', [requests, 0, 0, 0, 0], []]] }
-  return [UsageStore.idOf(bucket, PROCESS), bucket]
+  return [UsageStore.makeId(bucket, PROCESS), bucket]
 }
 
 async function storeInFolder() {
-  const folder = await mkdtemp(join(tmpdir(), 'piko-usage-'))
-  onTestFinished(async () => rm(folder, { recursive: true }))
+  const directory = await mkdtemp(join(tmpdir(), 'piko-usage-'))
+  onTestFinished(async () => rm(directory, { recursive: true }))
   const logger = new RecordingLogger()
-  return { folder, logger, store: new UsageStore({ folder, logger }) }
+  return { folder: directory, logger, store: new UsageStore({ directory, logger }) }
 }
 
 test('UsageStore: keeps the newer of two copies', () => {
-  const store = new UsageStore({ folder: '', logger: new RecordingLogger() })
+  const store = new UsageStore({ directory: '', logger: new RecordingLogger() })
   const [id, newer] = bucketOf(NOON, 5)
-  for (const requests of [4, 5, 3]) store.hold(id, bucketOf(NOON, requests)[1])
+  for (const requests of [4, 5, 3]) store.put(id, bucketOf(NOON, requests)[1])
   expect(store.get(id)).toEqual(newer)
-  expect(() => store.hold('../../etc/passwd', newer)).toThrow('has the id')
+  expect(() => store.put('../../etc/passwd', newer)).toThrow('has the id')
 })
 
 test('UsageStore: a period includes the hours that start within it', () => {
-  const store = new UsageStore({ folder: '', logger: new RecordingLogger() })
-  for (let hour = 0; hour < 4; hour++) store.hold(...bucketOf(NOON + hour * HOUR_MS + 1, 1))
+  const store = new UsageStore({ directory: '', logger: new RecordingLogger() })
+  for (let hour = 0; hour < 4; hour++) store.put(...bucketOf(NOON + hour * HOUR_MS + 1, 1))
   const hours = (fromMs: number, toMs: number) =>
     store.entries(fromMs, toMs).map(({ id }) => id.slice(11, 13))
   expect(hours(NOON + HOUR_MS, NOON + 3 * HOUR_MS)).toEqual(['13', '14'])
@@ -39,26 +39,26 @@ test('UsageStore: a period includes the hours that start within it', () => {
 })
 
 test('UsageStore: reloads saved buckets after a restart, and skips only a corrupt file', async () => {
-  const { folder, logger, store } = await storeInFolder()
+  const { folder: directory, logger, store } = await storeInFolder()
   const [id, bucket] = bucketOf(NOON, 5)
-  store.hold(id, bucket)
+  store.put(id, bucket)
   await store.save(id)
   const broken = `2026-07-01T11.${PROCESS}.json`
-  await writeFile(join(folder, broken), '{"sinceMs":')
-  const next = new UsageStore({ folder, logger })
+  await writeFile(join(directory, broken), '{"sinceMs":')
+  const next = new UsageStore({ directory, logger })
   await next.load()
   expect(next.get(id)).toEqual(bucket)
   expect(logger.entries).toMatchObject([
-    { message: 'usage not read', fields: { path: join(folder, broken) } },
+    { message: 'usage not read', fields: { path: join(directory, broken) } },
   ])
-  expect(await readdir(folder)).toContain(broken)
+  expect(await readdir(directory)).toContain(broken)
 })
 
 test('UsageStore: files carry a format version, and a newer version is rejected', async () => {
   const { folder, store } = await storeInFolder()
   const [id, bucket] = bucketOf(NOON, 5)
   const path = join(folder, `${id}.json`)
-  store.hold(id, bucket)
+  store.put(id, bucket)
   await store.save(id)
   expect(JSON.parse(await readFile(path, 'utf8'))).toEqual({ ...bucket, format: 1 })
   await writeFile(path, JSON.stringify({ ...bucket, format: 2 }))
@@ -66,28 +66,28 @@ test('UsageStore: files carry a format version, and a newer version is rejected'
 })
 
 test('UsageStore: retains two weeks of data, or less when over the memory limit', async () => {
-  const { folder, logger, store } = await storeInFolder()
-  const times = [NOON - KEPT_MS - HOUR_MS, NOON - KEPT_MS, NOON]
+  const { folder: directory, logger, store } = await storeInFolder()
+  const times = [NOON - RETENTION_MS - HOUR_MS, NOON - RETENTION_MS, NOON]
   const ids = times.map((timeMs) => bucketOf(timeMs, 1)[0])
-  for (const timeMs of times) store.hold(...bucketOf(timeMs, 1))
+  for (const timeMs of times) store.put(...bucketOf(timeMs, 1))
   for (const id of ids) await store.save(id)
-  await store.forget(NOON)
-  expect(await readdir(folder)).toEqual(ids.slice(1).map((id) => `${id}.json`))
+  await store.evict(NOON)
+  expect(await readdir(directory)).toEqual(ids.slice(1).map((id) => `${id}.json`))
 
-  const small = new UsageStore({ folder, logger, bytesMax: 100 })
+  const small = new UsageStore({ directory, logger, bytesMax: 100 })
   await small.load()
-  await small.forget(NOON)
-  expect(await readdir(folder)).toEqual([`${ids[2]}.json`])
+  await small.evict(NOON)
+  expect(await readdir(directory)).toEqual([`${ids[2]}.json`])
 })
 
 test('UsageStore: only logs a failure to write or remove a file', async () => {
   const { folder, logger, store } = await storeInFolder()
-  const [id, bucket] = bucketOf(NOON - KEPT_MS - HOUR_MS, 1)
+  const [id, bucket] = bucketOf(NOON - RETENTION_MS - HOUR_MS, 1)
   // A folder in its place refuses both, also to root.
   await mkdir(join(folder, `${id}.json`))
-  store.hold(id, bucket)
+  store.put(id, bucket)
   await store.save(id)
-  await store.forget(NOON)
+  await store.evict(NOON)
   expect(logger.messages).toEqual(['usage not saved', 'old usage not removed'])
   expect(store.get(id)).toBeUndefined()
 })

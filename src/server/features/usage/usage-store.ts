@@ -3,10 +3,10 @@ import { join } from 'node:path'
 import type { Logger } from '../../../log/logger.ts'
 import { describeError, errorCode } from '../../../std/errors.ts'
 import { StateFile } from '../../records/state-file.ts'
-import { HOUR_MS, parseBucket, weightOf, type BucketJson } from './usage-bucket.ts'
+import { HOUR_MS, parseBucket, computeWeight, type BucketJson } from './usage-bucket.ts'
 
 /** How long usage data is retained. */
-export const KEPT_MS = 14 * 24 * HOUR_MS
+export const RETENTION_MS = 14 * 24 * HOUR_MS
 
 /** The memory limit for all buckets. Above it, `evict` drops the oldest. */
 const BYTES_MAX = 64 * 1_024 * 1_024
@@ -21,7 +21,7 @@ const BATCH_BYTES = 1_024 * 1_024
  */
 const BUCKET_ID = /^\d{4}-\d\d-\d\dT\d\d\.[0-9a-f]{16}$/
 const HOUR_LENGTH = '2026-07-01T12'.length
-const FILE_END = '.json'
+const FILE_EXTENSION = '.json'
 
 /** The metadata of one copy of a bucket, which is enough to tell which of two copies is newer. */
 export interface BucketEntry extends Pick<BucketJson, 'nodeId' | 'openAtMs'> {
@@ -36,17 +36,17 @@ export type SentBucket = readonly [id: string, bucket: BucketJson]
  * Whether `copy` is newer than `other`: it has a higher weight, or the same weight and was taken
  * later. A final copy counts as later than any open one, and any copy is newer than none.
  */
-export function isNewer(copy: BucketEntry, than: BucketEntry | undefined): boolean {
-  if (copy.weight !== than?.weight) return copy.weight > (than?.weight ?? -1)
-  return (copy.openAtMs ?? Infinity) > (than.openAtMs ?? Infinity)
+export function isNewer(copy: BucketEntry, other: BucketEntry | undefined): boolean {
+  if (copy.weight !== other?.weight) return copy.weight > (other?.weight ?? -1)
+  return (copy.openAtMs ?? Infinity) > (other.openAtMs ?? Infinity)
 }
 
 /** Returns the start of a bucket's hour, or NaN for a malformed ID. */
-export function hourMsOf(id: string): number {
+export function parseHourMs(id: string): number {
   return Date.parse(`${id.slice(0, HOUR_LENGTH)}:00:00Z`)
 }
 
-interface HeldBucket extends BucketEntry {
+interface StoredBucket extends BucketEntry {
   readonly sinceMs: number
   /**
    * The serialized bucket. A Buffer is smaller than the parsed objects, and the garbage collector
@@ -57,7 +57,7 @@ interface HeldBucket extends BucketEntry {
 
 interface UsageStoreOptions {
   /** The directory for bucket files, or '' to keep them in memory only. */
-  readonly folder: string
+  readonly directory: string
   readonly logger: Logger
   readonly bytesMax?: number
 }
@@ -68,23 +68,23 @@ interface UsageStoreOptions {
  */
 export class UsageStore {
   private readonly options: UsageStoreOptions
-  private readonly buckets = new Map<string, HeldBucket>()
+  private readonly buckets = new Map<string, StoredBucket>()
   private readonly files = new Map<string, StateFile>()
   private bytes = 0
   /** The ID of the most recently evicted bucket. */
-  private droppedId = ''
+  private lastEvictedId = ''
 
   constructor(options: UsageStoreOptions) {
     this.options = options
   }
 
-  static idOf({ sinceMs }: BucketJson, processId: string): string {
-    return `${hourOf(sinceMs)}.${processId}`
+  static makeId({ sinceMs }: BucketJson, processId: string): string {
+    return `${formatHour(sinceMs)}.${processId}`
   }
 
   /** Whether the buckets are persisted to disk. */
   get isDurable(): boolean {
-    return this.options.folder !== ''
+    return this.options.directory !== ''
   }
 
   /** When the oldest bucket started, as Unix time in ms. Infinity if there are no buckets. */
@@ -97,7 +97,7 @@ export class UsageStore {
    * (exclusive).
    */
   entries(fromMs: number, toMs: number): BucketEntry[] {
-    const [first, end] = [hourOf(fromMs), hourOf(toMs + HOUR_MS - 1)]
+    const [first, end] = [formatHour(fromMs), formatHour(toMs + HOUR_MS - 1)]
     return Array.from(this.buckets.values())
       .filter(({ id }) => id >= first && id.slice(0, HOUR_LENGTH) < end)
       .map(({ id, weight, nodeId, openAtMs }) => ({ id, weight, nodeId, openAtMs }))
@@ -105,8 +105,10 @@ export class UsageStore {
 
   /** Returns the IDs of the buckets in this period that `others` lacks or has older copies of. */
   newerThan(others: readonly BucketEntry[], fromMs: number, toMs: number): string[] {
-    const theirs = new Map(others.map((entry) => [entry.id, entry]))
-    const newer = this.entries(fromMs, toMs).filter((entry) => isNewer(entry, theirs.get(entry.id)))
+    const otherEntries = new Map(others.map((entry) => [entry.id, entry]))
+    const newer = this.entries(fromMs, toMs).filter((entry) =>
+      isNewer(entry, otherEntries.get(entry.id)),
+    )
     return newer.map(({ id }) => id)
   }
 
@@ -115,13 +117,13 @@ export class UsageStore {
    * evicted bucket. Without the second check, a full store would keep fetching and evicting the
    * same buckets.
    */
-  wants(copy: BucketEntry): boolean {
-    return copy.id > this.droppedId && isNewer(copy, this.buckets.get(copy.id))
+  shouldFetch(copy: BucketEntry): boolean {
+    return copy.id > this.lastEvictedId && isNewer(copy, this.buckets.get(copy.id))
   }
 
   get(id: string): BucketJson | undefined {
-    const held = this.buckets.get(id)
-    return held === undefined ? undefined : (JSON.parse(held.json.toString()) as BucketJson)
+    const stored = this.buckets.get(id)
+    return stored === undefined ? undefined : (JSON.parse(stored.json.toString()) as BucketJson)
   }
 
   /** Yields the buckets with these IDs in RPC-sized batches. Unknown IDs are skipped. */
@@ -145,15 +147,15 @@ export class UsageStore {
   /**
    * Stores a bucket in memory if it is newer than the local copy. Throws if the ID is malformed.
    */
-  hold(id: string, bucket: BucketJson): void {
+  put(id: string, bucket: BucketJson): void {
     if (!BUCKET_ID.test(id)) throw new Error(`no bucket of usage has the id ${id}`)
     const { sinceMs, nodeId, openAtMs } = bucket
-    const entry = { id, weight: weightOf(bucket), nodeId, openAtMs }
-    const last = this.buckets.get(id)
-    if (!isNewer(entry, last)) return
+    const entry = { id, weight: computeWeight(bucket), nodeId, openAtMs }
+    const previous = this.buckets.get(id)
+    if (!isNewer(entry, previous)) return
     const json = Buffer.from(JSON.stringify(bucket))
     this.buckets.set(id, { ...entry, sinceMs, json })
-    this.bytes += json.length - (last?.json.length ?? 0)
+    this.bytes += json.length - (previous?.json.length ?? 0)
   }
 
   /**
@@ -161,10 +163,10 @@ export class UsageStore {
    * memory.
    */
   async save(id: string): Promise<void> {
-    const { folder, logger } = this.options
+    const { directory, logger } = this.options
     const bucket = this.isDurable ? this.get(id) : undefined
     if (bucket === undefined) return
-    const path = join(folder, id + FILE_END)
+    const path = join(directory, id + FILE_EXTENSION)
     const file = this.files.get(id) ?? new StateFile(path)
     this.files.set(id, file)
     try {
@@ -180,15 +182,15 @@ export class UsageStore {
    * file.
    */
   async load(): Promise<void> {
-    const { folder, logger } = this.options
+    const { directory, logger } = this.options
     if (!this.isDurable) return
-    await mkdir(folder, { recursive: true, mode: 0o700 })
-    for (const name of await readdir(folder)) {
-      const id = name.slice(0, -FILE_END.length)
-      if (!name.endsWith(FILE_END) || !BUCKET_ID.test(id)) continue
-      const path = join(folder, name)
+    await mkdir(directory, { recursive: true, mode: 0o700 })
+    for (const name of await readdir(directory)) {
+      const id = name.slice(0, -FILE_EXTENSION.length)
+      if (!name.endsWith(FILE_EXTENSION) || !BUCKET_ID.test(id)) continue
+      const path = join(directory, name)
       try {
-        this.hold(id, await readBucket(new StateFile(path)))
+        this.put(id, await readBucket(new StateFile(path)))
       } catch (error) {
         if (errorCode(error) === 'newer-format') throw error
         logger.error('usage not read', { path, reason: describeError(error) })
@@ -200,9 +202,9 @@ export class UsageStore {
    * Drops buckets older than two weeks, then the oldest ones while over the memory limit. Never
    * rejects.
    */
-  async forget(nowMs: number): Promise<void> {
-    const { bytesMax = BYTES_MAX, folder, logger } = this.options
-    const oldest = hourOf(nowMs - KEPT_MS)
+  async evict(nowMs: number): Promise<void> {
+    const { bytesMax = BYTES_MAX, directory, logger } = this.options
+    const oldest = formatHour(nowMs - RETENTION_MS)
     for (const id of [...this.buckets.keys()].toSorted()) {
       const isTooOld = id < oldest
       if (!isTooOld && this.bytes <= bytesMax) return
@@ -210,9 +212,9 @@ export class UsageStore {
       this.bytes -= this.buckets.get(id)?.json.length ?? 0
       this.buckets.delete(id)
       this.files.delete(id)
-      this.droppedId = id
+      this.lastEvictedId = id
       if (!this.isDurable) continue
-      const path = join(folder, id + FILE_END)
+      const path = join(directory, id + FILE_EXTENSION)
       // A file that cannot be removed is loaded and evicted again after the next restart.
       await rm(path, { force: true }).catch((error: unknown) => {
         logger.error('old usage not removed', { path, reason: describeError(error) })
@@ -224,13 +226,13 @@ export class UsageStore {
 async function readBucket(file: StateFile): Promise<BucketJson> {
   const bucket = parseBucket(await file.read())
   if (bucket !== undefined) return bucket
-  throw file.damaged('it is not a usage bucket')
+  throw file.createCorruptionError('it is not a usage bucket')
 }
 
 /**
  * Formats the hour in UTC, as in `2026-07-01T12`. These strings sort by time and are valid in file
  * names.
  */
-export function hourOf(timeMs: number): string {
+export function formatHour(timeMs: number): string {
   return new Date(timeMs).toISOString().slice(0, HOUR_LENGTH)
 }

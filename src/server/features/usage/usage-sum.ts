@@ -1,7 +1,14 @@
 import type { RouteKey } from '../../../cluster/route-key.ts'
-import { routeKeyOf } from '../../tenants/route-key.ts'
-import { rowsOf, type BucketJson } from './usage-bucket.ts'
-import { addUsage, noUsage, rowOf, usageOf, type Usage, type UsageRow } from './usage-counts.ts'
+import { toRouteKey } from '../../tenants/route-key.ts'
+import { iterateRows, type BucketJson } from './usage-bucket.ts'
+import {
+  addUsage,
+  createUsage,
+  toUsageRow,
+  parseUsageRow,
+  type Usage,
+  type UsageRow,
+} from './usage-counts.ts'
 
 /** Restricts a sum to one tenant or one endpoint ID. An empty filter matches everything. */
 export interface UsageFilter {
@@ -17,39 +24,39 @@ export interface UsageSumJson {
 
 /** Aggregates usage across hours and nodes. */
 export class UsageSum {
-  readonly total = noUsage()
+  readonly total = createUsage()
   private readonly tenants = new Map<string, Usage>()
   private readonly endpoints = new Map<RouteKey, Usage>()
 
   addBucket(bucket: BucketJson, { tenant, endpoint }: UsageFilter): void {
-    for (const { tenantId, endpointId, usage } of rowsOf(bucket)) {
+    for (const { tenantId, endpointId, usage } of iterateRows(bucket)) {
       if (tenant !== undefined && tenantId !== tenant) continue
       if (endpoint !== undefined && endpointId !== endpoint) continue
       this.addTenant(tenantId, usage)
-      if (endpointId !== undefined) add(this.endpoints, routeKeyOf(tenantId, endpointId), usage)
+      if (endpointId !== undefined) add(this.endpoints, toRouteKey(tenantId, endpointId), usage)
     }
   }
 
   addSum({ tenants, endpoints }: UsageSumJson): void {
-    for (const [tenantId, row] of tenants) this.addTenant(tenantId, usageOf(row))
-    for (const [routeKey, row] of endpoints) add(this.endpoints, routeKey, usageOf(row))
+    for (const [tenantId, row] of tenants) this.addTenant(tenantId, parseUsageRow(row))
+    for (const [routeKey, row] of endpoints) add(this.endpoints, routeKey, parseUsageRow(row))
   }
 
   /** Returns all tenants, sorted by request count in descending order. */
   busiestTenants(): [tenantId: string, usage: Usage][] {
-    return busiest(this.tenants)
+    return sortByRequests(this.tenants)
   }
 
   busiestEndpoints(count: number): [RouteKey, Usage][] {
-    return busiest(this.endpoints).slice(0, count)
+    return sortByRequests(this.endpoints).slice(0, count)
   }
 
   /** Serializes the sum with all tenants, but only the `endpointCount` busiest endpoints. */
   toJson(endpointCount: number): UsageSumJson {
     const endpoints = this.busiestEndpoints(endpointCount)
     return {
-      tenants: Array.from(this.tenants, ([tenantId, usage]) => [tenantId, rowOf(usage)]),
-      endpoints: endpoints.map(([routeKey, usage]) => [routeKey, rowOf(usage)]),
+      tenants: Array.from(this.tenants, ([tenantId, usage]) => [tenantId, toUsageRow(usage)]),
+      endpoints: endpoints.map(([routeKey, usage]) => [routeKey, toUsageRow(usage)]),
     }
   }
 
@@ -65,6 +72,6 @@ function add<Key>(sums: Map<Key, Usage>, key: Key, usage: Usage): void {
   else addUsage(sum, usage)
 }
 
-function busiest<Key>(sums: ReadonlyMap<Key, Usage>): [Key, Usage][] {
+function sortByRequests<Key>(sums: ReadonlyMap<Key, Usage>): [Key, Usage][] {
   return [...sums].toSorted(([, a], [, b]) => b.requests - a.requests)
 }

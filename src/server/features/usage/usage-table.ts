@@ -1,8 +1,8 @@
-import { jsonOf } from '../../../std/shape.ts'
+import { tryParseJson } from '../../../std/shape.ts'
 import type { Database } from '../../database/database.ts'
-import { HOUR_MS, parseBucket, weightOf } from './usage-bucket.ts'
+import { HOUR_MS, parseBucket, computeWeight } from './usage-bucket.ts'
 import type { Period, UsageIndex } from './usage-index.ts'
-import { type BucketEntry, type UsageStore, KEPT_MS, hourOf } from './usage-store.ts'
+import { type BucketEntry, type UsageStore, RETENTION_MS, formatHour } from './usage-store.ts'
 import type { UsageFilter, UsageSum } from './usage-sum.ts'
 
 /** The pseudo node ID that stands for the database in indexes and in `missing_nodes`. */
@@ -14,11 +14,11 @@ export const DATABASE_ID = '(database)'
  */
 const BUCKETS_MAX = 10
 
-const INDEX = `
+const INDEX_QUERY = `
   SELECT id, node_id, since_ms, open_at_ms, weight FROM piko_usage WHERE id >= $1 AND id < $2`
 
 /** An upsert that replaces a row only with a newer copy. The condition must match `isNewer`. */
-const PUT = `
+const UPSERT_QUERY = `
   INSERT INTO piko_usage AS held (id, node_id, since_ms, open_at_ms, weight, bucket)
   VALUES ($1, $2, $3, $4, $5, $6)
   ON CONFLICT (id) DO UPDATE
@@ -45,35 +45,35 @@ export class UsageTable {
 
   /** Writes the buckets for which the store has newer copies, and deletes expired rows. */
   async save(store: UsageStore, nowMs: number, certainMs: number): Promise<void> {
-    const period = { fromMs: nowMs - KEPT_MS, toMs: nowMs + HOUR_MS }
+    const period = { fromMs: nowMs - RETENTION_MS, toMs: nowMs + HOUR_MS }
     const { sheets } = await this.index(period)
     for (const id of store.newerThan(sheets, period.fromMs, period.toMs)) {
       const bucket = store.get(id)
       if (bucket === undefined) continue
       const { nodeId, sinceMs, openAtMs } = bucket
-      const values = [id, nodeId, sinceMs, openAtMs, weightOf(bucket), JSON.stringify(bucket)]
-      await this.database.queryIfUp(PUT, values)
+      const values = [id, nodeId, sinceMs, openAtMs, computeWeight(bucket), JSON.stringify(bucket)]
+      await this.database.queryIfUp(UPSERT_QUERY, values)
     }
     // Use the earlier of our clock and the database's, so that no single wrong clock can erase all
     // data.
     await this.database.queryIfUp(
       'DELETE FROM piko_usage WHERE since_ms < least($2, extract(epoch FROM now()) * 1000) - $1',
-      [KEPT_MS + HOUR_MS, certainMs],
+      [RETENTION_MS + HOUR_MS, certainMs],
     )
   }
 
   async index({ fromMs, toMs }: Period): Promise<UsageIndex> {
     const { database } = this
-    const rows = await database.queryIfUp<IndexRow>(INDEX, [
-      hourOf(fromMs),
-      hourOf(toMs + HOUR_MS - 1),
+    const rows = await database.queryIfUp<IndexRow>(INDEX_QUERY, [
+      formatHour(fromMs),
+      formatHour(toMs + HOUR_MS - 1),
     ])
     const [first] = await database.queryIfUp<{ readonly ms: string | null }>(
       'SELECT min(since_ms) AS ms FROM piko_usage',
     )
     return {
       nodeId: DATABASE_ID,
-      sheets: rows.map(entryOf),
+      sheets: rows.map(toBucketEntry),
       sinceMs: Number(first?.ms ?? Infinity),
     }
   }
@@ -86,7 +86,7 @@ export class UsageTable {
         [ids.slice(next, next + BUCKETS_MAX)],
       )
       for (const row of rows) {
-        const bucket = parseBucket(jsonOf(row.bucket))
+        const bucket = parseBucket(tryParseJson(row.bucket))
         if (bucket === undefined) throw new Error(`the row ${row.id} of piko_usage is damaged`)
         sum.addBucket(bucket, filter)
       }
@@ -94,7 +94,7 @@ export class UsageTable {
   }
 }
 
-function entryOf({ id, node_id, open_at_ms, weight }: IndexRow): BucketEntry {
+function toBucketEntry({ id, node_id, open_at_ms, weight }: IndexRow): BucketEntry {
   const openAtMs = open_at_ms === null ? undefined : Number(open_at_ms)
   return { id, nodeId: node_id ?? undefined, openAtMs, weight: Number(weight) }
 }

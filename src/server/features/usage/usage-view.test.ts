@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { FakeCalls } from '../../../../test/support/fake-calls.ts'
 import { ClusterTable } from '../../../cluster/cluster-table.ts'
 import { RecordingLogger } from '../../../../test/support/recording-logger.ts'
-import { UsageLedger, meterReporter } from './usage-ledger.ts'
+import { UsageLedger, createMeterReporter } from './usage-ledger.ts'
 import { UsageMeter } from './usage-meter.ts'
 import { UsageStore } from './usage-store.ts'
 import { UsageView } from './usage-view.ts'
@@ -12,18 +12,22 @@ class FakeCluster {
   private readonly nodes = new Map<string, ClusterTable>()
   private readonly calls = new FakeCalls()
 
-  start(nodeId: string, store = new UsageStore({ folder: '', logger: new RecordingLogger() })) {
+  start(nodeId: string, store = new UsageStore({ directory: '', logger: new RecordingLogger() })) {
     const table = new ClusterTable(nodeId, { random: Math.random, inFlight: () => 0 })
     for (const [id, other] of this.nodes) {
-      table.joined(id, '', 0)
-      other.joined(nodeId, '', 0)
+      table.addNode(id, '', 0)
+      other.addNode(nodeId, '', 0)
     }
     this.nodes.set(nodeId, table)
     const calls = this.calls.from(nodeId)
     const meter = new UsageMeter()
     const logger = new RecordingLogger()
     const ledger = new UsageLedger({ nodeId, table, store, calls, logger, certainMs: Date.now })
-    this.calls.handle(nodeId, meterReporter({ nodeId, calls }, meter).handler, ...ledger.handlers)
+    this.calls.handle(
+      nodeId,
+      createMeterReporter({ nodeId, calls }, meter).handler,
+      ...ledger.handlers,
+    )
     return {
       store,
       logger,
@@ -44,14 +48,14 @@ class FakeCluster {
       leave: async () => {
         await ledger.close()
         this.nodes.delete(nodeId)
-        for (const other of this.nodes.values()) other.left(nodeId, 0)
+        for (const other of this.nodes.values()) other.markLeft(nodeId, 0)
       },
       copy: async (nowMs = 0) => ledger.copies.tick(nowMs, Date.now()),
       restore: async () => ledger.copies.restore(Date.now()),
       /** It is killed, and the others have forgotten it. */
       kill: () => {
         this.nodes.delete(nodeId)
-        for (const other of this.nodes.values()) other.left(nodeId, 0)
+        for (const other of this.nodes.values()) other.markLeft(nodeId, 0)
       },
       beginToLeave: async () => ledger.close(),
     }

@@ -1,21 +1,27 @@
 import type { ClusterTable } from '../../../cluster/cluster-table.ts'
-import { timeText } from '../../admin/api/schema.ts'
+import { formatTimestamp } from '../../admin/api/schema.ts'
 import type { Calls } from '../../rpc/call.ts'
 import type {
   UsageCountsDocument,
   UsageDocument,
   UsageSearch,
-  UsageSource,
+  UsageReader,
 } from './usage-operations.ts'
 import { splitRouteKey } from '../../tenants/route-key.ts'
-import { SAVE_MS } from './usage-copies.ts'
-import { gapsOf, INDEX_CALL, newestCopies, type Period, type UsageIndex } from './usage-index.ts'
+import { SAVE_INTERVAL_MS } from './usage-replicator.ts'
+import {
+  findGaps,
+  INDEX_CALL,
+  findNewestCopies,
+  type Period,
+  type UsageIndex,
+} from './usage-index.ts'
 import { SUM_CALL } from './usage-ledger.ts'
 import { HOUR_MS } from './usage-bucket.ts'
-import { hourMsOf, KEPT_MS } from './usage-store.ts'
+import { parseHourMs, RETENTION_MS } from './usage-store.ts'
 import { type UsageFilter, UsageSum } from './usage-sum.ts'
 import type { Usage } from './usage-counts.ts'
-import { gather, reachableIds, type Gathered, type MissingNode } from '../../rpc/gather.ts'
+import { gather, reachableIds, type GatherResult, type MissingNode } from '../../rpc/gather.ts'
 import { type UsageTable, DATABASE_ID } from './usage-table.ts'
 import { describeError } from '../../../std/errors.ts'
 
@@ -27,7 +33,7 @@ import { describeError } from '../../../std/errors.ts'
  * A failing holder does not fail the query. It is listed in `missing_nodes`, and the total may be
  * too low.
  */
-export class UsageView implements UsageSource {
+export class UsageView implements UsageReader {
   private readonly table: ClusterTable
   private readonly calls: Calls
   private readonly database: UsageTable | undefined
@@ -41,36 +47,36 @@ export class UsageView implements UsageSource {
   async read(search: UsageSearch): Promise<UsageDocument> {
     const { tenant, endpoint, limit } = search
     const nowMs = Date.now()
-    const fromMs = Math.floor((search.fromMs ?? nowMs - KEPT_MS) / HOUR_MS) * HOUR_MS
+    const fromMs = Math.floor((search.fromMs ?? nowMs - RETENTION_MS) / HOUR_MS) * HOUR_MS
     const toMs = Math.ceil((search.toMs ?? nowMs) / HOUR_MS) * HOUR_MS
     // Include the previous hour, because a gap that starts in its last minute may extend into the
     // period.
     const period = { fromMs: fromMs - HOUR_MS, toMs }
-    const found = await this.fetchIndexes(period)
+    const gathered = await this.fetchIndexes(period)
     const sum = new UsageSum()
     const missing = await Promise.all(
-      Array.from(assigned(found.results, fromMs), async ([holder, ids]) =>
+      Array.from(assignBuckets(gathered.results, fromMs), async ([holder, ids]) =>
         this.addTo(sum, holder, { ids, tenant, endpoint }),
       ),
     )
-    const sinceMs = Math.min(nowMs, ...found.results.map((index) => index.sinceMs))
+    const sinceMs = Math.min(nowMs, ...gathered.results.map((index) => index.sinceMs))
     return {
-      from: timeText(fromMs),
-      to: timeText(toMs),
-      counted_since: timeText(sinceMs),
-      total: documentOf(sum.total),
+      from: formatTimestamp(fromMs),
+      to: formatTimestamp(toMs),
+      counted_since: formatTimestamp(sinceMs),
+      total: toCountsDocument(sum.total),
       tenants: Array.from(sum.busiestTenants(), ([id, usage]) => ({
         tenant_id: id,
-        ...documentOf(usage),
+        ...toCountsDocument(usage),
       })),
       endpoints: Array.from(sum.busiestEndpoints(limit), ([routeKey, usage]) => {
         const { tenantId, endpointId } = splitRouteKey(routeKey)
-        return { tenant_id: tenantId, endpoint_id: endpointId, ...documentOf(usage) }
+        return { tenant_id: tenantId, endpoint_id: endpointId, ...toCountsDocument(usage) }
       }),
-      gaps: gapsOf(found.results)
-        .filter((gap) => gap.sinceMs + SAVE_MS > fromMs)
-        .map((gap) => ({ node_id: gap.nodeId, since: timeText(gap.sinceMs) })),
-      missing_nodes: [...this.outOfReach(), ...found.missing, ...missing.flat()],
+      gaps: findGaps(gathered.results)
+        .filter((gap) => gap.sinceMs + SAVE_INTERVAL_MS > fromMs)
+        .map((gap) => ({ node_id: gap.nodeId, since: formatTimestamp(gap.sinceMs) })),
+      missing_nodes: [...this.listUnreachable(), ...gathered.missing, ...missing.flat()],
     }
   }
 
@@ -78,7 +84,7 @@ export class UsageView implements UsageSource {
    * Fetches all indexes. The database comes last, so that it is only queried for buckets that no
    * node has.
    */
-  private async fetchIndexes(period: Period): Promise<Gathered<UsageIndex>> {
+  private async fetchIndexes(period: Period): Promise<GatherResult<UsageIndex>> {
     const nodes = await gather(this.calls, reachableIds(this.table), INDEX_CALL, period)
     if (this.database === undefined) return nodes
     try {
@@ -109,7 +115,7 @@ export class UsageView implements UsageSource {
   }
 
   /** Lists the unreachable nodes, which may have counts that no other node has. */
-  private outOfReach(): MissingNode[] {
+  private listUnreachable(): MissingNode[] {
     return Array.from(this.table.nodes())
       .filter(({ status }) => status === 'unreachable')
       .map(({ id }) => ({ id, error: `node ${id} is not in reach` }))
@@ -117,10 +123,10 @@ export class UsageView implements UsageSource {
 }
 
 /** Assigns each bucket to the first holder of its newest copy. Returns the bucket IDs by holder. */
-function assigned(indexes: readonly UsageIndex[], fromMs: number): Map<string, string[]> {
+function assignBuckets(indexes: readonly UsageIndex[], fromMs: number): Map<string, string[]> {
   const ids = new Map<string, string[]>()
-  for (const [id, { holders }] of newestCopies(indexes)) {
-    if (hourMsOf(id) < fromMs) continue
+  for (const [id, { holders }] of findNewestCopies(indexes)) {
+    if (parseHourMs(id) < fromMs) continue
     const [{ nodeId }] = holders
     if (ids.get(nodeId)?.push(id) === undefined) ids.set(nodeId, [id])
   }
@@ -131,7 +137,7 @@ function missingDatabase(error: unknown): MissingNode {
   return { id: DATABASE_ID, error: describeError(error) }
 }
 
-function documentOf(usage: Usage): UsageCountsDocument {
+function toCountsDocument(usage: Usage): UsageCountsDocument {
   return {
     requests: usage.requests,
     received_bytes: usage.receivedBytes,

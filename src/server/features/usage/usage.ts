@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { defineFeature } from '../feature.ts'
-import { UsageLedger, meterReporter } from './usage-ledger.ts'
+import { UsageLedger, createMeterReporter } from './usage-ledger.ts'
 import { UsageMeter } from './usage-meter.ts'
 import { USAGE_OPERATIONS } from './usage-operations.ts'
 import { UsageStore } from './usage-store.ts'
@@ -31,14 +31,14 @@ export const usage = defineFeature({
   build: (node, primary) => {
     const { nodeId, config, table, calls } = node
     const logger = node.logger.child('usage')
-    const folder = config.stateDir === '' ? '' : join(config.stateDir, 'usage')
-    const store = new UsageStore({ folder, logger })
+    const directory = config.stateDir === '' ? '' : join(config.stateDir, 'usage')
+    const store = new UsageStore({ directory, logger })
     const database = primary?.database && new UsageTable(primary.database)
-    const certainMs = () => node.records.certainMs
+    const certainMs = () => node.records.gcWatermarkMs
     const ledger =
       primary && new UsageLedger({ nodeId, table, calls, store, database, certainMs, logger })
     const meter = new UsageMeter()
-    const reporter = meterReporter(node, meter)
+    const reporter = createMeterReporter(node, meter)
     if (primary === undefined) setTimeout(() => void reporter.send(), FIRST_SEND_MS).unref()
     const view = new UsageView(table, calls, database)
     return {

@@ -2,7 +2,7 @@ import { orFile } from '../../../config/schema/file-fields.ts'
 import { items, list, section, type ConfigOf } from '../../../config/schema/section.ts'
 import { choice, secret, text, url } from '../../../config/schema/text-fields.ts'
 import { EVENT_PATTERNS } from '../../events/event-filter.ts'
-import { secretError } from './webhook-signature.ts'
+import { validateSecrets } from './webhook-signature.ts'
 
 const webhookSection = section(
   {
@@ -14,8 +14,8 @@ const webhookSection = section(
         followsFile: true,
         help:
           'Secret used to sign the requests (Standard Webhooks): whsec_ followed by 24 to 64 ' +
-            'random bytes in base64. To rotate it, give the new and the old secret, separated ' +
-            'by a space.',
+          'random bytes in base64. To rotate it, give the new and the old secret, separated ' +
+          'by a space.',
       }),
     ),
     events: list({
@@ -26,7 +26,8 @@ const webhookSection = section(
     tenants: list({
       ifEmpty: 'deliberate',
       of: text({ ifEmpty: 'harmless', help: 'A tenant ID.' }),
-      help: 'Send only the events of these tenants. By default all events are sent, including ' +
+      help:
+        'Send only the events of these tenants. By default all events are sent, including ' +
         'those with no tenant.',
     }),
   },
@@ -34,10 +35,12 @@ const webhookSection = section(
     *check({ url: target, secret: key }) {
       if (target === '') yield { at: 'url', text: 'missing url' }
       if (!key.isSet) {
-        yield "missing secret: without it, receivers cannot distinguish Piko's events from " +
-          'forged ones'
+        yield (
+          "missing secret: without it, receivers cannot distinguish Piko's events from " +
+            'forged ones'
+        )
       } else {
-        const error = secretError(key.reveal())
+        const error = validateSecrets(key.reveal())
         if (error !== undefined) yield { at: 'secret', text: `secret ${error}` }
       }
     },
@@ -50,8 +53,8 @@ export const webhookItems = items(webhookSection, {
   called: { noun: 'webhook', by: 'url' },
   help:
     'URLs to notify of events, such as nodes, endpoints and agents coming and going, ' +
-      'expiring certificates and exceeded limits. Must be the same on all nodes; one node ' +
-      'sends each event.',
+    'expiring certificates and exceeded limits. Must be the same on all nodes; one node ' +
+    'sends each event.',
 })
 
 export type WebhookConfig = ConfigOf<typeof webhookSection>

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { EventType, PikoEvent } from '../../events/event.ts'
-import { WebhookQueue, type Outcome } from './webhook-queue.ts'
+import { WebhookQueue, type DeliveryOutcome } from './webhook-queue.ts'
 
 const MINUTE_MS = 60_000
 
@@ -16,7 +16,7 @@ class World {
   /** An event that the receiver never accepts. */
   refused = ''
   /** How a request ends that is not accepted. */
-  failure: Outcome = { kind: 'failed', retryAfterMs: 0 }
+  failure: DeliveryOutcome = { kind: 'failed', retryAfterMs: 0 }
   latencyMs = 10
   /** What the receiver accepted, in order. */
   readonly accepted: string[] = []
@@ -29,7 +29,7 @@ class World {
 
   constructor(nodeCount = 1) {
     for (let i = 0; i < nodeCount; i++) this.addNode()
-    this.nodes[0]?.lead(true, 0)
+    this.nodes[0]?.setLeader(true, 0)
     this.pass(2_000)
   }
 
@@ -59,7 +59,7 @@ class World {
   kill(): void {
     const dead = this.nodes.shift()
     this.requests = this.requests.filter(({ node }) => node !== dead)
-    this.nodes[0]?.lead(true, this.nowMs)
+    this.nodes[0]?.setLeader(true, this.nowMs)
   }
 
   pass(ms: number, stepMs = 10): void {
@@ -248,10 +248,10 @@ test('WebhookQueue: missed events are queued before later ones, and delivered ev
   const at = (timeMs: number) => ({ ...event(`e${timeMs}`), timeMs })
   world.add(at(1))
   world.pass(100)
-  world.nodes[0]?.lead(false, world.nowMs)
+  world.nodes[0]?.setLeader(false, world.nowMs)
   world.add(at(3), at(5))
   world.nodes[0]?.addMissed([1, 2, 3, 4].map(at), world.nowMs)
-  world.nodes[0]?.lead(true, world.nowMs)
+  world.nodes[0]?.setLeader(true, world.nowMs)
   world.pass(3_000)
   expect(world.accepted).toEqual(['e1', 'e2', 'e3', 'e4', 'e5'])
 })
@@ -261,12 +261,12 @@ test("WebhookQueue: a node's events keep their order, however they arrive", () =
   const of = (nodeId: string, serial: number, timeMs: number) => {
     return { ...event(`${nodeId}.${serial}`), nodeId, serial, timeMs }
   }
-  world.nodes[0]?.lead(false, world.nowMs)
+  world.nodes[0]?.setLeader(false, world.nowMs)
   // The clock of n2 is ahead, and n1 reports all in one millisecond.
   world.add(of('n2', 1, 900), of('n1', 2, 5))
   world.nodes[0]?.addMissed([of('n1', 3, 5), of('n1', 4, 5)], world.nowMs)
   world.add(of('n1', 1, 5))
-  world.nodes[0]?.lead(true, world.nowMs)
+  world.nodes[0]?.setLeader(true, world.nowMs)
   world.pass(3_000)
   expect(world.accepted).toEqual(['n1.1', 'n1.2', 'n2.1', 'n1.3', 'n1.4'])
 })

@@ -2,23 +2,23 @@ import { assert } from '../../../std/assert.ts'
 import { Backoff } from '../../../std/backoff.ts'
 import { BoundedSet } from '../../../std/bounded-map.ts'
 import type { Random } from '../../../std/prng.ts'
-import { serialOf, type PikoEvent } from '../../events/event.ts'
-import { inOrderOfNodes, interleave } from '../../events/interleave.ts'
+import { getSerial, type PikoEvent } from '../../events/event.ts'
+import { sortPerNode, interleave } from '../../events/interleave.ts'
 
 /** The maximum number of queued events per receiver. Beyond it, the oldest are dropped. */
-const WAITING_MAX = 10_000
+const QUEUE_MAX = 10_000
 
 /**
  * How long the sender keeps retrying an event. Measured as elapsed running time: an event's
  * timestamp is never compared with a clock, since either may be off by years.
  */
-const OFFERED_MS = 3_600_000
+const DELIVERY_TTL_MS = 3_600_000
 
 /**
  * The other nodes keep events longer, so that the sender reports the loss even if it received the
  * event last.
  */
-const HELD_MS = 2 * OFFERED_MS
+const FOLLOWER_TTL_MS = 2 * DELIVERY_TTL_MS
 
 /** The maximum number of concurrent requests per receiver. */
 const REQUESTS_MAX = 8
@@ -27,7 +27,7 @@ const REQUESTS_MAX = 8
  * How long a new leader waits before sending, so that the previous leader's in-flight requests can
  * finish.
  */
-const TAKE_OVER_MS = 2_000
+const TAKEOVER_DELAY_MS = 2_000
 
 /** The backoff between delivery attempts for one event. */
 const EVENT_BACKOFF = { minMs: 1_000, maxMs: 60_000, jitter: 0.2 }
@@ -38,10 +38,10 @@ const RECEIVER_BACKOFF = { minMs: 500, maxMs: 10_000, jitter: 0.2 }
 /**
  * The maximum number of rejected events retried per tick, since a receiver may reject thousands.
  */
-const REPEATS_MAX = 8
+const RETRIES_PER_TICK_MAX = 8
 
 /** The result of a delivery attempt. `retryAfterMs` is the receiver's Retry-After delay, or 0. */
-export type Outcome =
+export type DeliveryOutcome =
   | { readonly kind: 'accepted' }
   /** The receiver responded with 410 Gone and wants no more events. */
   | { readonly kind: 'gone' }
@@ -65,23 +65,23 @@ export interface WebhookQueueHost {
   dropped(event: PikoEvent, reason: DropReason): void
 }
 
-interface Waiting {
+interface QueuedEvent {
   readonly event: PikoEvent
   readonly lane: Lane
-  readonly heardMs: number
+  readonly receivedMs: number
 }
 
 /** The ordered events of one subject. Only the first is sent at a time. */
 interface Lane {
   readonly key: string
-  readonly events: Map<string, Waiting>
+  readonly events: Map<string, QueuedEvent>
   /** The highest serial number seen from each node. */
   readonly serials: Map<string, number>
   /**
    * True if an event arrived after a later event from the same node, so that the lane needs
    * sorting.
    */
-  isMixed: boolean
+  needsSort: boolean
   readonly backoff: Backoff
   retryAtMs: number
   isSending: boolean
@@ -103,46 +103,46 @@ export class WebhookQueue {
   private readonly host: WebhookQueueHost
   private readonly random: Random
   /** The queued events by ID, oldest first. */
-  private readonly waiting = new Map<string, Waiting>()
+  private readonly queued = new Map<string, QueuedEvent>()
   /** The lanes in round-robin order: the most recently tried come last. */
   private readonly lanes = new Map<string, Lane>()
   /**
    * The IDs of events that were delivered or abandoned on any node. Peers may still offer these
    * events.
    */
-  private readonly done = new BoundedSet<string>(WAITING_MAX)
-  private readonly pause: Backoff
-  private leadsFromMs = Number.POSITIVE_INFINITY
+  private readonly settledEventIds = new BoundedSet<string>(QUEUE_MAX)
+  private readonly receiverBackoff: Backoff
+  private leaderFromMs = Number.POSITIVE_INFINITY
   private pausedUntilMs = 0
   /** The lane of each in-flight event, by event ID. */
-  private readonly requests = new Map<string, Lane>()
-  private requestsMax = REQUESTS_MAX
-  private repeatsLeft = REPEATS_MAX
+  private readonly inFlight = new Map<string, Lane>()
+  private concurrencyLimit = REQUESTS_MAX
+  private retriesLeft = RETRIES_PER_TICK_MAX
   private isGone = false
 
   constructor(host: WebhookQueueHost, random: Random) {
     this.host = host
     this.random = random
-    this.pause = new Backoff(RECEIVER_BACKOFF, random)
+    this.receiverBackoff = new Backoff(RECEIVER_BACKOFF, random)
   }
 
   get size(): number {
-    return this.waiting.size
+    return this.queued.size
   }
 
   /** Yields the undelivered events, oldest first. */
   *events(): Generator<PikoEvent> {
-    for (const { event } of this.waiting.values()) yield event
+    for (const { event } of this.queued.values()) yield event
   }
 
   /** Returns the IDs of the most recently delivered or abandoned events. */
   settledIds(): Iterable<string> {
-    return this.done.values()
+    return this.settledEventIds.values()
   }
 
   add(event: PikoEvent, nowMs: number): void {
     if (!this.isNew(event)) return
-    this.append({ event, lane: this.laneOf(event), heardMs: nowMs })
+    this.append({ event, lane: this.getOrCreateLane(event), receivedMs: nowMs })
     this.trim()
     this.send(nowMs)
   }
@@ -151,47 +151,48 @@ export class WebhookQueue {
   addMissed(events: readonly PikoEvent[], nowMs: number): void {
     const missed = events
       .filter((event) => this.isNew(event))
-      .map((event) => ({ event, lane: this.laneOf(event), heardMs: nowMs }))
+      .map((event) => ({ event, lane: this.getOrCreateLane(event), receivedMs: nowMs }))
     if (missed.length === 0) return
-    const all = interleave([...this.waiting.values()], missed, ({ event }) => event.timeMs)
-    this.waiting.clear()
-    for (const { events: ofLane } of this.lanes.values()) ofLane.clear()
-    for (const waiting of all) this.append(waiting)
+    const merged = interleave([...this.queued.values()], missed, ({ event }) => event.timeMs)
+    this.queued.clear()
+    for (const { events: laneEvents } of this.lanes.values()) laneEvents.clear()
+    for (const queued of merged) this.append(queued)
     this.trim()
   }
 
   /** Marks an event as delivered or abandoned. */
   settled(id: string): void {
-    this.done.add(id)
-    this.remove(this.waiting.get(id))
+    this.settledEventIds.add(id)
+    this.remove(this.queued.get(id))
   }
 
   /** Sets whether this node is the leader. Call it whenever that may have changed. */
-  lead(isLead: boolean, nowMs: number): void {
-    if (isLead === this.isLead) return
-    this.leadsFromMs = isLead ? nowMs + TAKE_OVER_MS : Number.POSITIVE_INFINITY
+  setLeader(isLeader: boolean, nowMs: number): void {
+    if (isLeader === this.isLeader) return
+    this.leaderFromMs = isLeader ? nowMs + TAKEOVER_DELAY_MS : Number.POSITIVE_INFINITY
   }
 
   /** Handles the result of a delivery attempt. */
-  completed(event: PikoEvent, outcome: Outcome, nowMs: number): void {
-    const lane = this.requests.get(event.id)
+  completed(event: PikoEvent, outcome: DeliveryOutcome, nowMs: number): void {
+    const lane = this.inFlight.get(event.id)
     assert(lane !== undefined, 'a request completes only once')
-    this.requests.delete(event.id)
+    this.inFlight.delete(event.id)
     lane.isSending = false
     lane.isRefused = outcome.kind === 'refused'
     if (outcome.kind === 'accepted') {
-      this.pause.reset()
-      this.requestsMax = Math.min(REQUESTS_MAX, this.requestsMax + 1)
-      this.repeatsLeft = REPEATS_MAX
+      this.receiverBackoff.reset()
+      this.concurrencyLimit = Math.min(REQUESTS_MAX, this.concurrencyLimit + 1)
+      this.retriesLeft = RETRIES_PER_TICK_MAX
       lane.backoff.reset()
       this.host.settled(event)
       this.settled(event.id)
     } else if (outcome.kind === 'gone') {
       this.isGone = true
     } else {
-      const askedMs = Math.min(outcome.retryAfterMs, OFFERED_MS)
-      lane.retryAtMs = nowMs + Math.max(askedMs, lane.backoff.nextMs())
-      if (outcome.kind === 'failed') this.slowDown(nowMs + Math.max(askedMs, this.pause.nextMs()))
+      const requestedDelayMs = Math.min(outcome.retryAfterMs, DELIVERY_TTL_MS)
+      lane.retryAtMs = nowMs + Math.max(requestedDelayMs, lane.backoff.nextMs())
+      if (outcome.kind === 'failed')
+        this.slowDown(nowMs + Math.max(requestedDelayMs, this.receiverBackoff.nextMs()))
     }
     // Move the lane to the end, so that other lanes go first.
     this.lanes.delete(lane.key)
@@ -205,73 +206,73 @@ export class WebhookQueue {
   }
 
   tick(nowMs: number): void {
-    const limitMs = this.isLead ? OFFERED_MS : HELD_MS
-    this.repeatsLeft = REPEATS_MAX
-    for (const waiting of this.waiting.values()) {
-      if (nowMs - waiting.heardMs >= limitMs) this.drop(waiting, 'expired')
+    const limitMs = this.isLeader ? DELIVERY_TTL_MS : FOLLOWER_TTL_MS
+    this.retriesLeft = RETRIES_PER_TICK_MAX
+    for (const queued of this.queued.values()) {
+      if (nowMs - queued.receivedMs >= limitMs) this.drop(queued, 'expired')
     }
     this.send(nowMs)
   }
 
-  private get isLead(): boolean {
-    return this.leadsFromMs !== Number.POSITIVE_INFINITY
+  private get isLeader(): boolean {
+    return this.leaderFromMs !== Number.POSITIVE_INFINITY
   }
 
   private send(nowMs: number): void {
-    if (nowMs < this.leadsFromMs) return
+    if (nowMs < this.leaderFromMs) return
     if (this.isGone) return this.dropAll()
     if (nowMs < this.pausedUntilMs) return
     for (const lane of this.lanes.values()) {
-      if (this.requests.size >= this.requestsMax) return
-      if (lane.isMixed) sortLane(lane)
+      if (this.inFlight.size >= this.concurrencyLimit) return
+      if (lane.needsSort) sortLane(lane)
       const [first] = lane.events.values()
       if (first === undefined || lane.isSending || nowMs < lane.retryAtMs) continue
-      if (lane.isRefused && this.repeatsLeft-- <= 0) continue
+      if (lane.isRefused && this.retriesLeft-- <= 0) continue
       lane.isSending = true
-      this.requests.set(first.event.id, lane)
+      this.inFlight.set(first.event.id, lane)
       this.host.send(first.event)
     }
   }
 
   private isNew({ id }: PikoEvent): boolean {
-    return !this.waiting.has(id) && !this.done.has(id)
+    return !this.queued.has(id) && !this.settledEventIds.has(id)
   }
 
-  private append(waiting: Waiting): void {
-    const { event, lane } = waiting
-    if (serialOf(event) < (lane.serials.get(event.nodeId) ?? 0)) lane.isMixed = true
-    else lane.serials.set(event.nodeId, serialOf(event))
-    lane.events.set(event.id, waiting)
-    this.waiting.set(event.id, waiting)
+  private append(queued: QueuedEvent): void {
+    const { event, lane } = queued
+    if (getSerial(event) < (lane.serials.get(event.nodeId) ?? 0)) lane.needsSort = true
+    else lane.serials.set(event.nodeId, getSerial(event))
+    lane.events.set(event.id, queued)
+    this.queued.set(event.id, queued)
     this.host.changed?.()
   }
 
   private trim(): void {
-    for (const oldest of this.waiting.values()) {
-      if (this.waiting.size <= WAITING_MAX) return
+    for (const oldest of this.queued.values()) {
+      if (this.queued.size <= QUEUE_MAX) return
       this.drop(oldest, 'full')
     }
   }
 
   private slowDown(untilMs: number): void {
-    this.requestsMax = 1
+    this.concurrencyLimit = 1
     this.pausedUntilMs = Math.max(this.pausedUntilMs, untilMs)
   }
 
   private dropAll(): void {
-    for (const waiting of this.waiting.values()) this.drop(waiting, 'gone')
+    for (const queued of this.queued.values()) this.drop(queued, 'gone')
   }
 
-  private laneOf({ tenantId, subject }: PikoEvent): Lane {
+  private getOrCreateLane({ tenantId, subject }: PikoEvent): Lane {
     const key = `${tenantId}/${subject}`
-    const known = this.lanes.get(key)
-    if (known !== undefined) return known
+    const existing = this.lanes.get(key)
+    if (existing !== undefined) return existing
     const backoff = new Backoff(EVENT_BACKOFF, this.random)
     const lane = {
       key,
       events: new Map(),
       serials: new Map(),
-      isMixed: false,
+      needsSort: false,
       backoff,
       retryAtMs: 0,
       isSending: false,
@@ -281,18 +282,18 @@ export class WebhookQueue {
     return lane
   }
 
-  private drop(waiting: Waiting, reason: DropReason): void {
-    this.settled(waiting.event.id)
-    if (!this.isLead) return
-    this.host.dropped(waiting.event, reason)
+  private drop(queued: QueuedEvent, reason: DropReason): void {
+    this.settled(queued.event.id)
+    if (!this.isLeader) return
+    this.host.dropped(queued.event, reason)
     // No need to notify peers of an overflow, since their queues overflow in the same way.
-    if (reason !== 'full') this.host.settled(waiting.event)
+    if (reason !== 'full') this.host.settled(queued.event)
   }
 
-  private remove(waiting: Waiting | undefined): void {
-    if (waiting === undefined) return
-    const { event, lane } = waiting
-    this.waiting.delete(event.id)
+  private remove(queued: QueuedEvent | undefined): void {
+    if (queued === undefined) return
+    const { event, lane } = queued
+    this.queued.delete(event.id)
     this.host.changed?.()
     lane.events.delete(event.id)
     // Keep a lane while its request is in flight, because the subject's next event must wait for
@@ -302,8 +303,8 @@ export class WebhookQueue {
 }
 
 function sortLane(lane: Lane): void {
-  const sorted = inOrderOfNodes([...lane.events.values()], ({ event }) => event)
+  const sorted = sortPerNode([...lane.events.values()], ({ event }) => event)
   lane.events.clear()
-  for (const waiting of sorted) lane.events.set(waiting.event.id, waiting)
-  lane.isMixed = false
+  for (const queued of sorted) lane.events.set(queued.event.id, queued)
+  lane.needsSort = false
 }

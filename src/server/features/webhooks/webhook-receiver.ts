@@ -1,7 +1,11 @@
 import type { IncomingMessage } from 'node:http'
-import { keptConnections, retryAfterMs, sendRequest } from '../../../net/outbound/http-request.ts'
+import {
+  createKeepAliveAgent,
+  retryAfterMs,
+  sendRequest,
+} from '../../../net/outbound/http-request.ts'
 import { SocketDialer } from '../../../net/socket/socket-dialer.ts'
-import type { Outcome } from './webhook-queue.ts'
+import type { DeliveryOutcome } from './webhook-queue.ts'
 
 /** The response timeout. Standard Webhooks recommends 15 to 30 s. */
 const TIMEOUT_MS = 30_000
@@ -11,7 +15,7 @@ const TIMEOUT_MS = 30_000
  * alive.
  */
 const BODY_BYTES_MAX = 64 * 1_024
-const BODY_MS = 1_000
+const BODY_TIMEOUT_MS = 1_000
 
 /** The parts of a response that affect delivery. */
 export interface WebhookResponse {
@@ -23,17 +27,20 @@ export interface WebhookResponse {
 export class WebhookReceiver {
   private readonly url: URL
   private readonly dialer = new SocketDialer()
-  private readonly connections = keptConnections()
+  private readonly connections = createKeepAliveAgent()
 
   constructor(url: URL) {
     this.url = url
   }
 
   /** Posts an event and resolves with the response head. Rejects if there is no response. */
-  async post(body: string, fields: Readonly<Record<string, string>>): Promise<WebhookResponse> {
+  async post(
+    body: string,
+    extraHeaders: Readonly<Record<string, string>>,
+  ): Promise<WebhookResponse> {
     const signal = AbortSignal.timeout(TIMEOUT_MS)
     const { url, dialer, connections } = this
-    const headers = { 'content-type': 'application/json', ...fields }
+    const headers = { 'content-type': 'application/json', ...extraHeaders }
     const request = { url, dialer, connections, method: 'POST', headers, body, signal }
     const response = await sendRequest(request).catch((cause: unknown) => {
       throw signal.aborted ? new Error('no response in time', { cause }) : cause
@@ -50,7 +57,10 @@ export class WebhookReceiver {
 /**
  * Classifies a response according to Standard Webhooks. `dateMs` is the current Unix time in ms.
  */
-export function outcomeOf({ status, retryAfter }: WebhookResponse, dateMs: number): Outcome {
+export function classifyResponse(
+  { status, retryAfter }: WebhookResponse,
+  dateMs: number,
+): DeliveryOutcome {
   if (status >= 200 && status < 300) return { kind: 'accepted' }
   if (status === 410) return { kind: 'gone' }
   // 408 and 429 indicate a problem with the receiver, not with the event.
@@ -59,11 +69,11 @@ export function outcomeOf({ status, retryAfter }: WebhookResponse, dateMs: numbe
 }
 
 function discard(response: IncomingMessage): void {
-  const late = setTimeout(() => response.destroy(), BODY_MS).unref()
+  const timer = setTimeout(() => response.destroy(), BODY_TIMEOUT_MS).unref()
   let byteLength = 0
-  response.once('close', () => clearTimeout(late))
-  response.on('data', (piece: Buffer) => {
-    byteLength += piece.length
+  response.once('close', () => clearTimeout(timer))
+  response.on('data', (chunk: Buffer) => {
+    byteLength += chunk.length
     if (byteLength > BODY_BYTES_MAX) response.destroy()
   })
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { secretError, signatureFields } from './webhook-signature.ts'
+import { validateSecrets, buildSignatureHeaders } from './webhook-signature.ts'
 
 /** The example that the libraries of Standard Webhooks are tested with. */
 const SECRET = 'whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw'
@@ -11,7 +11,7 @@ const MESSAGE = {
 const SIGNATURE = 'v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE='
 
 test('buildSignatureHeaders: produces the same signature as the Standard Webhooks libraries', () => {
-  expect(signatureFields(MESSAGE, SECRET)).toEqual({
+  expect(buildSignatureHeaders(MESSAGE, SECRET)).toEqual({
     'webhook-id': 'msg_p5jXN8AQM9LWM0D4loKWxJek',
     'webhook-timestamp': '1614265330',
     'webhook-signature': SIGNATURE,
@@ -20,14 +20,14 @@ test('buildSignatureHeaders: produces the same signature as the Standard Webhook
 
 test('buildSignatureHeaders: signs with every secret during rotation', () => {
   const other = `whsec_${Buffer.alloc(24).toString('base64')}`
-  const fields = signatureFields(MESSAGE, `${other} ${SECRET}`)
+  const fields = buildSignatureHeaders(MESSAGE, `${other} ${SECRET}`)
   expect(fields['webhook-signature']?.split(' ')).toEqual([expect.any(String), SIGNATURE])
 })
 
 test('validateSecrets: a secret must be whsec_ followed by 24 to 64 bytes in base64', () => {
   const secretOf = (bytes: number) => `whsec_${Buffer.alloc(bytes).toString('base64')}`
   const secrets = [SECRET, secretOf(24), secretOf(64), `${SECRET} ${secretOf(32)}`]
-  expect(secrets.filter((secret) => secretError(secret) !== undefined)).toEqual([])
+  expect(secrets.filter((secret) => validateSecrets(secret) !== undefined)).toEqual([])
   const malformed = [
     secretOf(23),
     secretOf(65),
@@ -36,6 +36,6 @@ test('validateSecrets: a secret must be whsec_ followed by 24 to 64 bytes in bas
     `${SECRET} hunter2`,
     '',
   ]
-  expect(malformed.filter((secret) => secretError(secret) === undefined)).toEqual([])
-  expect(secretError('hunter2')).not.toContain('hunter2')
+  expect(malformed.filter((secret) => validateSecrets(secret) === undefined)).toEqual([])
+  expect(validateSecrets('hunter2')).not.toContain('hunter2')
 })

@@ -6,13 +6,13 @@ const PREFIX = 'whsec_'
 const KEY_BYTES = { min: 24, max: 64 }
 
 /** Returns a validation error for a webhook's secrets, or undefined if they are valid. */
-export function secretError(secrets: string): string | undefined {
-  const isEach = secrets.split(/\s+/).every((secret) => {
+export function validateSecrets(secrets: string): string | undefined {
+  const areAllValid = secrets.split(/\s+/).every((secret) => {
     const match = /^whsec_([A-Za-z0-9+/]+={0,2})$/.exec(secret)
     const { length } = Buffer.from(match?.[1] ?? '', 'base64')
     return length >= KEY_BYTES.min && length <= KEY_BYTES.max
   })
-  return isEach ? undefined : `is not whsec_ and 24 to 64 random bytes in base64`
+  return areAllValid ? undefined : `is not whsec_ and 24 to 64 random bytes in base64`
 }
 
 /** The parts of a webhook request that the signature covers. */
@@ -26,7 +26,7 @@ export interface SignedMessage {
  * Builds the Standard Webhooks signature headers. During rotation, `secrets` holds the new and the
  * old secret separated by whitespace, and the message is signed with each.
  */
-export function signatureFields(
+export function buildSignatureHeaders(
   { id, timestampSeconds, body }: SignedMessage,
   secrets: string,
 ): Readonly<Record<string, string>> {

@@ -4,16 +4,16 @@ import type { Counter } from '../../../metrics/counter.ts'
 import { describeError } from '../../../std/errors.ts'
 import type { Random } from '../../../std/prng.ts'
 import type { Timers } from '../../../net/loop/timers.ts'
-import { documentOf, type PikoEvent } from '../../events/event.ts'
+import { toEventDocument, type PikoEvent } from '../../events/event.ts'
 import type { WebhookConfig } from './settings.ts'
 import {
   WebhookQueue,
   type DropReason,
-  type Outcome,
+  type DeliveryOutcome,
   type WebhookQueueHost,
 } from './webhook-queue.ts'
-import { outcomeOf, type WebhookReceiver, type WebhookResponse } from './webhook-receiver.ts'
-import { signatureFields } from './webhook-signature.ts'
+import { classifyResponse, type WebhookReceiver, type WebhookResponse } from './webhook-receiver.ts'
+import { buildSignatureHeaders } from './webhook-signature.ts'
 
 /** A webhook's system dependencies, which tests can replace. */
 export interface WebhookSystem {
@@ -58,11 +58,11 @@ export class Webhook implements WebhookQueueHost {
   }
 
   send(event: PikoEvent): void {
-    const body = JSON.stringify(documentOf(event))
+    const body = JSON.stringify(toEventDocument(event))
     const timestampSeconds = Math.floor(this.options.timers.dateMs() / 1_000)
     const message = { id: event.id, timestampSeconds, body }
-    this.receiver.post(body, signatureFields(message, this.config.secret.reveal())).then(
-      (response) => this.responded(event, response),
+    this.receiver.post(body, buildSignatureHeaders(message, this.config.secret.reveal())).then(
+      (response) => this.onResponse(event, response),
       (error: unknown) =>
         this.completed(event, { kind: 'failed', retryAfterMs: 0 }, describeError(error)),
     )
@@ -79,39 +79,42 @@ export class Webhook implements WebhookQueueHost {
   dropped({ id, type, subject }: PikoEvent, reason: DropReason): void {
     const { logger, counters } = this.options
     counters.dropped.inc()
-    const about = { webhook: this.host, event: type, subject, id }
-    logger[reason === 'gone' ? 'debug' : 'error'](DROPPED[reason], about)
+    const logFields = { webhook: this.host, event: type, subject, id }
+    logger[reason === 'gone' ? 'debug' : 'error'](DROP_MESSAGES[reason], logFields)
   }
 
   close(): void {
     this.receiver.close()
   }
 
-  private responded(event: PikoEvent, response: WebhookResponse): void {
+  private onResponse(event: PikoEvent, response: WebhookResponse): void {
     const reason = `the response has status ${response.status}`
-    this.completed(event, outcomeOf(response, this.options.timers.dateMs()), reason)
+    this.completed(event, classifyResponse(response, this.options.timers.dateMs()), reason)
   }
 
-  private completed(event: PikoEvent, outcome: Outcome, reason: string): void {
+  private completed(event: PikoEvent, outcome: DeliveryOutcome, reason: string): void {
     const { logger, counters } = this.options
-    const about = { webhook: this.host, id: event.id, reason }
+    const logFields = { webhook: this.host, id: event.id, reason }
     if (outcome.kind === 'accepted') {
       counters.sent.inc()
       if (this.isFailing) logger.info('webhook accepts events again', { webhook: this.host })
     } else if (outcome.kind === 'gone') {
       counters.failed.inc()
-      logger.error('webhook wants no more events; it is off until a reload', about)
+      logger.error('webhook wants no more events; it is off until a reload', logFields)
     } else {
       counters.failed.inc()
       // Warn only once until the receiver recovers, since an hour of retries would flood the log.
-      logger[this.isFailing ? 'debug' : 'warn']('webhook did not accept an event; retrying', about)
+      logger[this.isFailing ? 'debug' : 'warn'](
+        'webhook did not accept an event; retrying',
+        logFields,
+      )
     }
     this.isFailing = outcome.kind !== 'accepted'
     this.queue.completed(event, outcome, this.options.timers.nowMs())
   }
 }
 
-const DROPPED = {
+const DROP_MESSAGES = {
   expired: 'event dropped: the webhook did not accept it within an hour',
   full: 'event dropped: the webhook queue is full',
   gone: 'event dropped: the webhook responded with 410 Gone',

@@ -3,11 +3,11 @@ import type { GaugeReading, Metrics } from '../../../metrics/metrics.ts'
 import { SYSTEM_TIMERS } from '../../../net/loop/timers.ts'
 import type { Calls, CallHandler } from '../../rpc/call.ts'
 import type { EventBus } from '../../events/event-bus.ts'
-import { isWanted } from '../../events/event-filter.ts'
+import { matchesFilter } from '../../events/event-filter.ts'
 import { type PikoEvent, parseEvent } from '../../events/event.ts'
 import type { NodeOrder } from '../../rpc/node-order.ts'
 import { PeerLists } from '../../rpc/peer-lists.ts'
-import { lastEventsSent } from '../../events/last-events.ts'
+import { waitForLastEvents } from '../../events/last-events.ts'
 import type { ServerConfig } from '../../settings.ts'
 import { definePrimaryFeature } from '../feature.ts'
 import { SavedState, type SavedStateOptions } from '../saved-state.ts'
@@ -18,12 +18,12 @@ import { Webhook, webhookKey, type WebhookSystem } from './webhook.ts'
 const TICK_MS = 500
 
 /** Notifies peers that an event needs no further delivery to a webhook. */
-interface Settled {
+interface SettledMessage {
   readonly webhook: string
   readonly id: string
 }
 
-interface WebhooksOptions extends WebhookSystem, Pick<SavedStateOptions, 'stateDir' | 'fileAt'> {
+interface WebhooksOptions extends WebhookSystem, Pick<SavedStateOptions, 'stateDir' | 'openFile'> {
   readonly calls: Calls
   readonly bus: EventBus
   readonly order: NodeOrder
@@ -45,7 +45,7 @@ interface WebhooksOptions extends WebhookSystem, Pick<SavedStateOptions, 'stateD
 export class Webhooks {
   readonly handlers: readonly CallHandler[]
   private readonly options: WebhooksOptions
-  private readonly shared: PeerLists<Settled>
+  private readonly shared: PeerLists<SettledMessage>
   private readonly webhooks = new Map<string, Webhook>()
   private readonly saved: SavedState
   private readonly counters
@@ -56,21 +56,21 @@ export class Webhooks {
     const { bus, metrics } = options
     this.shared = new PeerLists({
       ...options,
-      news: {
+      updates: {
         name: 'webhook-settled',
-        received: (message) => {
-          const { webhook, id } = (message ?? {}) as Partial<Settled>
-          if (typeof webhook === 'string') this.settledElsewhere([id], webhook)
+        onMessage: (message) => {
+          const { webhook, id } = (message ?? {}) as Partial<SettledMessage>
+          if (typeof webhook === 'string') this.onSettledByPeer([id], webhook)
         },
       },
-      digest: { name: 'webhook-digest', ids: () => this.waitingIds() },
+      digest: { name: 'webhook-digest', ids: () => this.getQueuedIds() },
       keys: () => this.webhooks.keys(),
       lists: [
         {
           name: 'webhook-settled-ids',
           isOptional: true,
           items: (key) => this.webhooks.get(key)?.queue.settledIds(),
-          merge: (ids, key) => this.settledElsewhere(ids, key),
+          merge: (ids, key) => this.onSettledByPeer(ids, key),
         },
         {
           name: 'webhook-events',
@@ -86,11 +86,11 @@ export class Webhooks {
       content: () => this.content(),
     })
     bus.subscribe((event) => this.add(event))
-    this.counters = countersOf(metrics)
+    this.counters = createCounters(metrics)
     metrics.gauge(
       'piko_webhooks_waiting_events',
       'Events that a webhook has not accepted yet; `webhook` is the host of its URL.',
-      () => this.waitingByHost(),
+      () => this.getQueueSizesByHost(),
     )
     this.cancelTimer = options.timers.every(TICK_MS, () => this.tick())
   }
@@ -102,20 +102,20 @@ export class Webhooks {
   async flush(): Promise<void> {
     const isDone = () => [...this.webhooks.values()].every(({ queue }) => queue.size === 0)
     const { order, timers } = this.options
-    if (order.peers().length === 0) await lastEventsSent(isDone, timers)
+    if (order.peers().length === 0) await waitForLastEvents(isDone, timers)
     await this.saved.close()
   }
 
   /** Applies the configured webhooks. Unchanged webhooks keep their queued events. */
   reload({ webhooks: configs }: Pick<ServerConfig, 'webhooks'>): void {
-    const wanted = new Map(configs.map((config) => [webhookKey(config), config]))
+    const configured = new Map(configs.map((config) => [webhookKey(config), config]))
     for (const [key, webhook] of this.webhooks) {
-      if (wanted.has(key)) continue
+      if (configured.has(key)) continue
       webhook.close()
       this.webhooks.delete(key)
-      this.saved.changed()
+      this.saved.markChanged()
     }
-    for (const [key, config] of wanted) {
+    for (const [key, config] of configured) {
       const webhook = this.webhooks.get(key)
       if (webhook === undefined) this.webhooks.set(key, this.create(key, config))
       else webhook.reload(config)
@@ -145,8 +145,8 @@ export class Webhooks {
     return new Webhook({
       ...this.options,
       config,
-      settled: ({ id }) => this.shared.news.send({ webhook: key, id }),
-      changed: () => this.saved.changed(),
+      settled: ({ id }) => this.shared.updates.send({ webhook: key, id }),
+      changed: () => this.saved.markChanged(),
       counters: {
         sent: this.counters.sent.with(host),
         failed: this.counters.failed.with(host),
@@ -164,7 +164,7 @@ export class Webhooks {
     return { waiting: Object.fromEntries(lists) }
   }
 
-  private waitingIds(): string[] {
+  private getQueuedIds(): string[] {
     // A prefix of the key is enough to distinguish a node's webhooks.
     return [...this.webhooks].flatMap(([key, { queue }]) =>
       Array.from(queue.events(), ({ id }) => key.slice(0, 8) + id),
@@ -172,7 +172,7 @@ export class Webhooks {
   }
 
   /** Sums the queue sizes by host, since several webhooks may share one. */
-  private waitingByHost(): GaugeReading {
+  private getQueueSizesByHost(): GaugeReading {
     const sizes = new Map<string, number>()
     for (const { host, queue } of this.webhooks.values()) {
       sizes.set(host, (sizes.get(host) ?? 0) + queue.size)
@@ -182,16 +182,16 @@ export class Webhooks {
 
   private add(event: PikoEvent): void {
     for (const { config, queue } of this.webhooks.values()) {
-      if (isWanted(event, config)) queue.add(event, this.options.timers.nowMs())
+      if (matchesFilter(event, config)) queue.add(event, this.options.timers.nowMs())
     }
   }
 
-  private addMissed(sent: readonly unknown[], key: string): void {
-    const events = sent.map(parseEvent).filter((event) => event !== undefined)
+  private addMissed(items: readonly unknown[], key: string): void {
+    const events = items.map(parseEvent).filter((event) => event !== undefined)
     this.webhooks.get(key)?.queue.addMissed(events, this.options.timers.nowMs())
   }
 
-  private settledElsewhere(ids: readonly unknown[], key: string): void {
+  private onSettledByPeer(ids: readonly unknown[], key: string): void {
     for (const id of ids) if (typeof id === 'string') this.webhooks.get(key)?.queue.settled(id)
   }
 
@@ -201,7 +201,7 @@ export class Webhooks {
     void this.shared.tick()
     const isOldest = this.options.order.rank === 0
     for (const { queue } of this.webhooks.values()) {
-      queue.lead(isOldest, nowMs)
+      queue.setLeader(isOldest, nowMs)
       queue.tick(nowMs)
     }
   }
@@ -209,7 +209,7 @@ export class Webhooks {
 
 export const webhooks = definePrimaryFeature({
   build: ({ config, events: bus, calls, metrics, logger }, { order }) => {
-    const built = new Webhooks({
+    const manager = new Webhooks({
       bus,
       calls,
       order,
@@ -220,13 +220,13 @@ export const webhooks = definePrimaryFeature({
       random: Math.random,
       receiverAt: (url) => new WebhookReceiver(url),
     })
-    built.reload(config)
-    return built
+    manager.reload(config)
+    return manager
   },
 })
 
 /** Creates the delivery counters, labelled by the host of the webhook URL. */
-function countersOf(metrics: Metrics) {
+function createCounters(metrics: Metrics) {
   return {
     sent: metrics.counterFamily(
       'piko_webhooks_sent_total',

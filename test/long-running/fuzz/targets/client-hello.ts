@@ -98,8 +98,8 @@ class Missing extends Error {}
 
 /** RFC 8446 §4.1.2 and §5.1, with all bytes at hand. */
 function readNaively(bytes: Buffer): ClientHello {
-  const { message, isBroken } = messageOf(bytes.subarray(0, HELLO_RECORDS_BYTES_MAX))
-  const isOver = isBroken || bytes.length > HELLO_RECORDS_BYTES_MAX
+  const { message, isTruncated } = messageOf(bytes.subarray(0, HELLO_RECORDS_BYTES_MAX))
+  const isOver = isTruncated || bytes.length > HELLO_RECORDS_BYTES_MAX
   if (message.length > 0 && message[0] !== 1) return INVALID
   if (message.length < 4) return isOver ? INVALID : undefined
   const end = 4 + message.readUIntBE(1, 3)
@@ -114,19 +114,19 @@ function readNaively(bytes: Buffer): ClientHello {
 }
 
 /** The content of all records up to the first that is none. */
-function messageOf(bytes: Buffer): { message: Buffer; isBroken: boolean } {
+function messageOf(bytes: Buffer): { message: Buffer; isTruncated: boolean } {
   const parts: Buffer[] = []
   let at = 0
   while (at < bytes.length) {
     const header = bytes.subarray(at, at + 5)
     const isHandshake = header[0] === 22 && (header.length < 2 || header[1] === 3)
     const length = header.length < 5 ? 1 : header.readUInt16BE(3)
-    const isBroken = !isHandshake || length === 0 || length > 16_384
-    if (isBroken) return { message: Buffer.concat(parts), isBroken }
+    const isTruncated = !isHandshake || length === 0 || length > 16_384
+    if (isTruncated) return { message: Buffer.concat(parts), isTruncated }
     if (header.length === 5) parts.push(bytes.subarray(at + 5, at + 5 + length))
     at += 5 + length
   }
-  return { message: Buffer.concat(parts), isBroken: false }
+  return { message: Buffer.concat(parts), isTruncated: false }
 }
 
 function helloOf(body: Buffer): ClientHello {

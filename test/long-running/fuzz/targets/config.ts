@@ -8,7 +8,7 @@ import { agentConfig } from '../../../../src/agent/settings.ts'
 import { formatDiagnostics } from '../../../../src/config/diagnostics/format-diagnostics.ts'
 import { loadConfig } from '../../../../src/config/read/load-config.ts'
 import { ConfigError } from '../../../../src/config/diagnostics/diagnostic.ts'
-import { leavesOf } from '../../../../src/config/schema/section.ts'
+import { walkLeaves } from '../../../../src/config/schema/section.ts'
 import type { Leaf, Section } from '../../../../src/config/schema/section.ts'
 import { serverConfig } from '../../../../src/server/settings.ts'
 import { damaged, mostly } from '../damage.ts'
@@ -27,7 +27,7 @@ const scalar = fc.oneof(
 
 /** Documents with existing settings and mostly valid values. */
 const documents = fc.nat(ROOTS.length - 1).chain((root) => {
-  const leaves = [...leavesOf(ROOTS[root] as Section)]
+  const leaves = [...walkLeaves(ROOTS[root] as Section)]
   const line = fc
     .constantFrom(...leaves)
     .chain(({ path, setting }) => fc.tuple(fc.constant(path), mostly(rightText(setting), scalar)))
@@ -94,7 +94,7 @@ export const configFile = fuzzTarget(
   },
 )
 
-const flagNames = ROOTS.flatMap((root) => [...leavesOf(root)].flatMap(({ flag }) => flag ?? []))
+const flagNames = ROOTS.flatMap((root) => [...walkLeaves(root)].flatMap(({ flag }) => flag ?? []))
 const flag = fc
   .tuple(fc.constantFrom('--', '--', '--', '-', '--no-'), fc.constantFrom(...flagNames), fc.nat(9))
   .map(([dashes, text, cut]) => `${dashes}${cut === 0 ? text.slice(0, -1) : text}`)

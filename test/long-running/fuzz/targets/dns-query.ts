@@ -66,7 +66,7 @@ function checkDatagram(sent: Buffer): void {
 
 /** What a connection sends back for these pieces. */
 function streamed(all: readonly Uint8Array[]): Buffer {
-  const read = new QueryLimits(zones, () => {}).stream('')
+  const read = new QueryLimits(zones, () => {}).createStreamReader('')
   const written: Buffer[] = []
   for (const piece of all) {
     const reply = read(Buffer.from(piece), 0)

@@ -1,7 +1,7 @@
 import { deepStrictEqual, ok } from 'node:assert/strict'
 import fc from 'fast-check'
 import { checksum } from '../../../../src/gossip/checksum.ts'
-import { decodeMessage, KINDS, MessageWriter } from '../../../../src/gossip/codec.ts'
+import { decodeMessage, MESSAGE_KINDS, MessageWriter } from '../../../../src/gossip/codec.ts'
 import { DEFAULT_GOSSIP, NODES_MAX, TOMBSTONES_MAX } from '../../../../src/gossip/config.ts'
 import { ADDRESS_KEY } from '../../../../src/gossip/entry.ts'
 import { Gossiper } from '../../../../src/gossip/gossiper.ts'
@@ -41,7 +41,7 @@ interface Letter {
 }
 
 const letters: fc.Arbitrary<Letter> = fc.record({
-  kind: fc.nat(KINDS.length - 1),
+  kind: fc.nat(MESSAGE_KINDS.length - 1),
   complete: fc.boolean(),
   advised: fc.boolean(),
   digestEntries: fc.array(mention, { maxLength: 6 }),
@@ -49,7 +49,7 @@ const letters: fc.Arbitrary<Letter> = fc.record({
 })
 
 function write(letter: Letter, echo: number): Uint8Array {
-  const kind = KINDS[letter.kind] as (typeof KINDS)[number]
+  const kind = MESSAGE_KINDS[letter.kind] as (typeof MESSAGE_KINDS)[number]
   const writer = new MessageWriter({ kind, proof: 77, echo }, 60_000)
   for (const one of letter.digestEntries) writer.digestEntry(one)
   for (const [owner, entries, from] of letter.nodeDeltas) {
@@ -59,7 +59,11 @@ function write(letter: Letter, echo: number): Uint8Array {
       state.upsert(name, text)
       if (isDeleted) state.delete(name)
     }
-    writer.nodeDelta({ ...owner, version: Math.max(owner.version, state.version) }, state, from)
+    writer.writeNodeDelta(
+      { ...owner, version: Math.max(owner.version, state.version) },
+      state,
+      from,
+    )
   }
   if (letter.complete) writer.markComplete()
   if (letter.advised) writer.adviseSync()

@@ -1,7 +1,7 @@
 import { deepStrictEqual } from 'node:assert/strict'
 import fc from 'fast-check'
 import {
-  type Decoded,
+  type DecodeResult,
   HeaderDecoder,
   type ListLimits,
 } from '../../../../src/http2/hpack/header-decoder.ts'
@@ -90,7 +90,7 @@ export const hpack = fuzzTarget(
   },
 )
 
-const BROKEN: Decoded = { kind: 'broken', reason: '' }
+const BROKEN: DecodeResult = { kind: 'broken', reason: '' }
 
 /** Thrown by the naive decoder at a decoding error. */
 class Broken extends Error {}
@@ -110,7 +110,7 @@ class NaiveDecoder {
     this.#tableBytesMax = setting
   }
 
-  decode(block: Uint8Array, { listBytesMax, fieldsMax }: ListLimits): Decoded {
+  decode(block: Uint8Array, { listBytesMax, fieldsMax }: ListLimits): DecodeResult {
     this.#bytes = [...block].toReversed()
     const list: Field[] = []
     try {

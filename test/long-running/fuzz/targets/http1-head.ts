@@ -93,19 +93,19 @@ function readNaively(text: string): Reading {
   const [first = '', ...lines] = text.slice(0, end).split('\r\n')
   const line = LINE.exec(first)
   if (line === null) return 'refused'
-  const fields: string[] = []
+  const headers: string[] = []
   for (const one of lines) {
     const parts = FIELD.exec(one)
     if (parts === null) return 'refused'
-    fields.push(parts[1] as string, (parts[2] as string).replace(/[\t ]+$/, ''))
+    headers.push(parts[1] as string, (parts[2] as string).replace(/[\t ]+$/, ''))
   }
   const head = {
     method: line[1] as string,
     target: line[2] as string,
     minorVersion: Number(line[3]) as 0 | 1,
-    fields,
+    headers,
   }
-  const hosts = fields.filter((text_, index) => index % 2 === 0 && /^host$/i.test(text_)).length
+  const hosts = headers.filter((text_, index) => index % 2 === 0 && /^host$/i.test(text_)).length
   const hasHosts = hosts === 1 || (hosts === 0 && head.minorVersion === 0)
   return hasHosts && isTarget(head.method, head.target) ? head : 'refused'
 }

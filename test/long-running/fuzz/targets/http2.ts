@@ -86,14 +86,14 @@ class Program implements ServerHost {
   }
 
   stop(): void {
-    this.connection.lost()
+    this.connection.onTransportClosed()
     for (const stream of this.uses.keys()) stream.finish()
     ok(this.isOver && this.connection.streamCount === 0, 'all streams end with the connection')
     ok(this.heldBytes === 0, 'the budget gets all bytes back')
   }
 
   write(): void {
-    ok(!this.isOver, 'nothing is written after the end')
+    ok(!this.isOver, 'writeLent is not called after end')
   }
 
   request(stream: Stream): void {
@@ -104,7 +104,7 @@ class Program implements ServerHost {
   }
 
   headTooLarge(stream: Stream): void {
-    stream.respond({ status: 431, fields: [] }, true)
+    stream.respond({ status: 431, headers: [] }, true)
   }
 
   malformed(): void {}
@@ -117,7 +117,7 @@ class Program implements ServerHost {
   private open(): void {
     if (!(this.connection instanceof ClientConnection)) return
     const handler = this.handler(() => stream as Stream)
-    const stream = this.connection.open({ method: 'POST', fields: [] }, true, handler)
+    const stream = this.connection.open({ method: 'POST', headers: [] }, true, handler)
     if (stream !== undefined) this.uses.set(stream, { step: 'body', held: 0 })
   }
 
@@ -156,7 +156,7 @@ class Program implements ServerHost {
     }
     const isLast = random() < 0.4
     if (before !== 'over') use.step = isLast ? 'over' : 'body'
-    if (before === 'head') stream.respond({ status: 200, fields: [] }, isLast)
+    if (before === 'head') stream.respond({ status: 200, headers: [] }, isLast)
     else if (before === 'body' && isLast) stream.end(random() < 0.5 ? [] : ['a', 'b'])
     else if (before === 'body') stream.write(new Uint8Array(Math.floor(random() ** 3 * 90_000)))
   }

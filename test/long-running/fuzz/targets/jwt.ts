@@ -102,14 +102,14 @@ export const jwt = fuzzTarget('jwt', inputs, async (input) => {
     issuer: '',
     requireEndpoints,
     logger,
-    verified: () => {},
+    onVerified: () => {},
     now: () => NOW_S * 1_000,
   })
   const verdict = await verifier.verify(token, '')
   // An entry would be an unexpected error.
   deepStrictEqual(logger.entries, [])
   deepStrictEqual(await verifier.verify(token, ''), verdict)
-  strictEqual(verifier.knows(token), !('refused' in verdict))
+  strictEqual(verifier.isCached(token), !('refused' in verdict))
   const expected = readNaively(token)
   strictEqual('refused' in verdict ? 'refused' : 'granted', outcomeOf(expected))
   if (!('refused' in verdict)) comparePermissions(verdict, { ...expected, requireEndpoints })

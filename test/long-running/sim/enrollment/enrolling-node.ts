@@ -5,7 +5,7 @@ import {
   AGENT_CHANGE,
   type AgentRecord,
 } from '../../../../src/server/features/agents/agent-record.ts'
-import type { Applicant } from '../../../../src/server/features/agents/enrollment/admission.ts'
+import type { EnrollmentRequest } from '../../../../src/server/features/agents/enrollment/admission.ts'
 import { AGENT_OPERATIONS } from '../../../../src/server/features/agents/enrollment/agent-operations.ts'
 import {
   ENROLLMENT_LEDGER,
@@ -13,10 +13,10 @@ import {
 } from '../../../../src/server/features/agents/enrollment/enrollment-ledger.ts'
 import { CLEARED, JOIN_KEY } from '../../../../src/server/features/agents/enrollment/join-key.ts'
 import { ENROLL, Registrar } from '../../../../src/server/features/agents/enrollment/registrar.ts'
-import { Roster } from '../../../../src/server/features/agents/enrollment/roster.ts'
+import { AgentIndex } from '../../../../src/server/features/agents/enrollment/agent-index.ts'
 import type { NodeServices, PrimaryServices } from '../../../../src/server/features/feature.ts'
 import { MemberWatch } from '../../../../src/server/features/nodes/member-watch.ts'
-import type { Majority } from '../../../../src/server/records/majority.ts'
+import type { Consensus } from '../../../../src/server/records/consensus.ts'
 import { recordHandler } from '../../../../src/server/records/record-kind.ts'
 import type { VoterFile } from '../../../../src/server/records/voter.ts'
 import { TenantDirectory } from '../../../../src/server/tenants/tenant-directory.ts'
@@ -39,7 +39,7 @@ export class VotingDisk extends SimDisk {
         this.votes = JSON.stringify(content())
         await pause()
       },
-      damaged: (reason) => {
+      createCorruptionError: (reason) => {
         throw new Error(reason)
       },
     }
@@ -61,14 +61,14 @@ const UNWATCHED: NodeWatch = {
 
 /** A SimNode that also runs the production code of members, enrollment and its operations. */
 export class EnrollingNode extends SimNode {
-  readonly majority = this.records.majority as Majority
+  readonly majority = this.records.consensus as Consensus
   readonly members: MemberWatch
-  readonly roster: Roster
+  readonly roster: AgentIndex
   private readonly services: NodeServices
 
   constructor(sim: RecordWorld, machine: Machine & { disk?: VotingDisk }, watch: AgentWatch) {
     super(sim, machine, UNWATCHED)
-    const { id: nodeId, records, calls, order, timers, logger, majority } = this
+    const { id: nodeId, records, calls, order, timers, logger, majority: consensus } = this
     const tenants = new TenantDirectory([])
     const config = { stateDir: machine.disk ? 'disk' : '', stateUrl: { isSet: false } }
     const table = {
@@ -79,8 +79,8 @@ export class EnrollingNode extends SimNode {
     }
     const services = { nodeId, records, calls, logger, tenants, config, table, events: this.bus }
     this.services = services as unknown as NodeServices
-    this.roster = new Roster(tenants, true)
-    records.declare(AGENT_CHANGE, JOIN_KEY, ENROLLMENT_LEDGER)
+    this.roster = new AgentIndex(tenants, true)
+    records.registerKinds(AGENT_CHANGE, JOIN_KEY, ENROLLMENT_LEDGER)
     records.handle(
       recordHandler(CLEARED, (id) => watch.cleared(id)),
       recordHandler(AGENT, (key, record) => {
@@ -91,14 +91,14 @@ export class EnrollingNode extends SimNode {
     const file = machine.disk?.votesFile(async () => timers.wait(20 * sim.random()))
     const isInDoubt = () => this.mayMissNodes
     const shared = { nodeId, calls, order, timers, logger }
-    this.members = new MemberWatch({ ...shared, majority, file, isInDoubt })
+    this.members = new MemberWatch({ ...shared, consensus, file, isInDoubt })
     const registrar = new Registrar(this.services, { order } as PrimaryServices, this.roster)
     // The simulation has no tunnels.
     this.features.push(this.members, registrar, { handlers: [handler(IS_ONLINE, () => false)] })
   }
 
   /** Resolves with `enrolled`, or with the status and the text of the refusal. Never rejects. */
-  async enroll(applicant: Applicant): Promise<string> {
+  async enroll(applicant: EnrollmentRequest): Promise<string> {
     const outcome = await this.calls.call(this.id, ENROLL, applicant).catch(() => OUT_OF_REACH)
     return 'error' in outcome ? `${outcome.status} ${outcome.error}` : 'enrolled'
   }
@@ -107,7 +107,7 @@ export class EnrollingNode extends SimNode {
   async operate(id: string, name: string, body?: object): Promise<{ readonly status: number }> {
     const bound = AGENT_OPERATIONS.find((operation) => operation.id === id)?.bind({
       node: this.services,
-      roster: this.roster,
+      agentIndex: this.roster,
     })
     const response = await bound?.respond({
       params: { name },

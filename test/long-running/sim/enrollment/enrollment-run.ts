@@ -3,7 +3,7 @@ import {
   type JoinKey,
   joinKeyId,
 } from '../../../../src/server/features/agents/enrollment/join-key.ts'
-import { recordText } from '../../../../src/server/records/record.ts'
+import { serializeCanonical } from '../../../../src/server/records/record.ts'
 import { DAY_MS } from '../../../../src/std/duration.ts'
 import { randomBelow } from '../../../../src/std/prng.ts'
 import { type Machine, RecordWorld } from '../records/record-world.ts'
@@ -99,7 +99,7 @@ export class EnrollmentRun {
     })
     for (const node of this.running) {
       const outcome = await this.enrollPatiently(node, `last-${node.id}`)
-      const isExcused = (await this.finish(node.records.time())).status === 'far-off'
+      const isExcused = (await this.finish(node.records.getClusterTime())).status === 'far-off'
       sim.check(
         outcome === 'enrolled' || isExcused,
         `after healing, ${node.id} responds ${outcome}`,
@@ -116,7 +116,7 @@ export class EnrollmentRun {
     const node = new EnrollingNode(sim, site.machine as never, this.checks)
     site.node = node
     for (const [from, to] of this.cuts) sim.silence(idsOf(from), idsOf(to))
-    void node.start(sites.map(({ id }) => sim.world.addressOf(id)))
+    void node.start(sites.map(({ id }) => sim.world.getAddress(id)))
     return node
   }
 
@@ -215,10 +215,10 @@ export class EnrollmentRun {
     const ids = this.running.map(({ id }) => id)
     for (const { id, state, majority } of this.running) {
       if (state !== 'serving') return `${id} does not serve`
-      const { members = [], former } = majority.voter.saved.accepted ?? {}
+      const { members = [], former } = majority.voter.persistedState.accepted ?? {}
       const isBehind = former !== undefined || ids.some((one) => !members.includes(one))
       if (isBehind) return `${id} counts ${members.join()}`
-      if (majority.polled?.hasMajority !== true) return `${id} is in a minority`
+      if (majority.lastPoll?.hasQuorum !== true) return `${id} is in a minority`
     }
     return undefined
   }
@@ -272,7 +272,8 @@ export class EnrollmentRun {
    * nothing is promised for that. So one of the others runs until it has heard of them.
    */
   private mayEnd(site: Site): boolean {
-    const isInformed = ({ node }: Site) => node?.majority.voter.saved.accepted !== undefined
+    const isInformed = ({ node }: Site) =>
+      node?.majority.voter.persistedState.accepted !== undefined
     const isWitness = (other: Site) =>
       other !== site && isInformed(other) && other.node?.state === 'serving' && !other.node.isOver
     return this.sites.every(isInformed) || this.sites.some(isWitness)
@@ -282,10 +283,10 @@ export class EnrollmentRun {
   private loseDisk(site: Site): void {
     const { running, sites, sim } = this
     const states = new Set(
-      running.map(({ records }) => records.all().map(recordText).sort().join()),
+      running.map(({ records }) => records.all().map(serializeCanonical).sort().join()),
     )
     const isWhole = running.length === sites.length && this.unsettled() === undefined
-    const isSaved = running.every(({ records }) => records.readings().unsaved === 0)
+    const isSaved = running.every(({ records }) => records.getStats().unsaved === 0)
     if (sites.length < 3 || !isWhole || !isSaved || states.size > 1) return
     sim.note('disk lost')
     site.node?.end()

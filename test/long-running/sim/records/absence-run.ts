@@ -124,7 +124,7 @@ class AbsenceRun {
       fates.set(key, old ? 'deleted' : 'written')
     } catch (error) {
       if (!(error instanceof RecordError) || error.code !== 'wrong-clock') throw error
-      sim.check(old === undefined && !kind.takesAccessAway, `${node.id} refuses for its clock`)
+      sim.check(old === undefined && !kind.revokesAccess, `${node.id} refuses for its clock`)
       sim.note('refused for a clock')
     }
   }
@@ -196,7 +196,7 @@ class AbsenceRun {
   private start(machine: Machine): void {
     const { sim } = this
     if (sim.nodes.has(machine.id)) return
-    const join = this.machines.map(({ id }) => sim.world.addressOf(id))
+    const join = this.machines.map(({ id }) => sim.world.getAddress(id))
     void new SimNode(sim, machine, UNWATCHED).start(join)
   }
 

@@ -1,6 +1,6 @@
-import { replaces, type SharedRecord } from '../../../../src/server/records/record.ts'
+import { supersedes, type SharedRecord } from '../../../../src/server/records/record.ts'
 
 /** Whether the records have this version of a record, or a newer one. */
 export function covers(records: readonly SharedRecord[], record: SharedRecord): boolean {
-  return records.some((held) => held.key === record.key && !replaces(record, held))
+  return records.some((held) => held.key === record.key && !supersedes(record, held))
 }

@@ -1,5 +1,5 @@
 import type { RecordKind } from '../../../../src/server/records/record-kind.ts'
-import { recordText, type SharedRecord } from '../../../../src/server/records/record.ts'
+import { serializeCanonical, type SharedRecord } from '../../../../src/server/records/record.ts'
 import { randomBelow } from '../../../../src/std/prng.ts'
 import { covers } from './covers.ts'
 import type { Machine, RecordWorld } from './record-world.ts'
@@ -44,7 +44,7 @@ export class RecordChecks {
   /** Compares the nodes with each other, with their disks, and with what they enforce. */
   differing(): string | undefined {
     const { members } = this.sim
-    const texts = members.map(({ records }) => records.all().map(recordText).sort().join())
+    const texts = members.map(({ records }) => records.all().map(serializeCanonical).sort().join())
     if (new Set(texts).size > 1) return 'nodes differ'
     for (const { id, records, disk, enforced } of members) {
       const all = records.all()

@@ -167,7 +167,7 @@ export class RecordRun implements NodeWatch {
 
   startAll(): void {
     const { sim, machines } = this
-    const join = machines.map(({ id }) => sim.world.addressOf(id))
+    const join = machines.map(({ id }) => sim.world.getAddress(id))
     for (const machine of machines.filter(({ id }) => !sim.nodes.has(id))) {
       const node = new SimNode(sim, machine, this)
       this.events.watch(node)

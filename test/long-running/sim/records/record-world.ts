@@ -1,4 +1,8 @@
-import { readSurvey, surveyAsk, type Survey } from '../../../../src/gossip/survey.ts'
+import {
+  parseProbeResponse,
+  buildProbeRequest,
+  type ProbeResponse,
+} from '../../../../src/gossip/probe.ts'
 import { NodeCallError } from '../../../../src/server/rpc/node-calls.ts'
 import { describeError } from '../../../../src/std/errors.ts'
 import { type Random, randomBelow } from '../../../../src/std/prng.ts'
@@ -133,7 +137,7 @@ export class RecordWorld {
 
   /** Whether calls between two processes arrive. */
   areConnected(one: SimNode, other: SimNode): boolean {
-    return !one.isOver && !other.isOver && !this.isCut(one.address, other.address)
+    return !one.isOver && !other.isOver && !this.isTruncated(one.address, other.address)
   }
 
   /** Rejects like NodeCalls. */
@@ -162,10 +166,12 @@ export class RecordWorld {
     return result
   }
 
-  async survey(from: SimNode, address: string): Promise<Survey | 'refused' | 'silent'> {
+  async survey(from: SimNode, address: string): Promise<ProbeResponse | 'refused' | 'silent'> {
     return this.exchange(from, address, SURVEY_TIMEOUT_MS, async ({ process }) => {
-      const answer = await new Promise<Uint8Array>((done) => process.stream(surveyAsk(), done))
-      return readSurvey(answer) ?? 'silent'
+      const answer = await new Promise<Uint8Array>((done) =>
+        process.stream(buildProbeRequest(), done),
+      )
+      return parseProbeResponse(answer) ?? 'silent'
     })
   }
 
@@ -181,7 +187,7 @@ export class RecordWorld {
     if (!holds) this.violation ??= `at ${this.world.nowMs.toFixed(0)} ms: ${otherwise}`
   }
 
-  private isCut(one: string, other: string): boolean {
+  private isTruncated(one: string, other: string): boolean {
     const { network } = this.world
     return network.isBlocked(one, other) || network.isBlocked(other, one)
   }
@@ -196,13 +202,13 @@ export class RecordWorld {
     return new Promise((resolve) => {
       const cancel = from.timers.after(timeoutMs, () => resolve('silent'))
       const ask = async (): Promise<void> => {
-        if (this.isCut(from.address, address)) return
+        if (this.isTruncated(from.address, address)) return
         const callee = this.members.find((node) => node.address === address)
         if (callee === undefined) return resolve('refused')
         // The system closes the connections of a process that ends.
         const response = await Promise.race([respond(callee), callee.ended])
         await from.timers.wait(10 * this.random())
-        if (this.isCut(from.address, address)) return
+        if (this.isTruncated(from.address, address)) return
         cancel()
         resolve(response === undefined || callee.isOver ? 'silent' : response)
       }

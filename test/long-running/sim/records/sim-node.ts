@@ -6,19 +6,19 @@ import { Metrics } from '../../../../src/metrics/metrics.ts'
 import type { Calls, CallHandler } from '../../../../src/server/rpc/call.ts'
 import { NodeOrder } from '../../../../src/server/rpc/node-order.ts'
 import { EventBus } from '../../../../src/server/events/event-bus.ts'
-import { lastEventsSent } from '../../../../src/server/events/last-events.ts'
+import { waitForLastEvents } from '../../../../src/server/events/last-events.ts'
 import { EventLog } from '../../../../src/server/features/event-feed/event-log.ts'
 import { EventSharing } from '../../../../src/server/features/event-feed/event-sharing.ts'
 import type { FeatureParts } from '../../../../src/server/features/feature.ts'
 import { webhookKey } from '../../../../src/server/features/webhooks/webhook.ts'
 import { Webhooks } from '../../../../src/server/features/webhooks/webhooks.ts'
 import { ClusterJoin, JoinError } from '../../../../src/server/membership/cluster-join.ts'
-import { NodeVisits } from '../../../../src/server/membership/node-visits.ts'
+import { InitialSync } from '../../../../src/server/membership/initial-sync.ts'
 import { defineRecordKind, recordHandler } from '../../../../src/server/records/record-kind.ts'
 import { RecordStore } from '../../../../src/server/records/record-store.ts'
 import { assert } from '../../../../src/std/assert.ts'
 import { parseHostPort, type HostPort } from '../../../../src/std/host-port.ts'
-import { shaped } from '../../../../src/std/shape.ts'
+import { shapeValidator } from '../../../../src/std/shape.ts'
 import type { Timers } from '../../../../src/net/loop/timers.ts'
 import type { SimProcess } from '../sim-process.ts'
 import type { Machine, RecordWorld } from './record-world.ts'
@@ -27,9 +27,9 @@ import type { SimDisk } from './sim-disk.ts'
 export const KINDS = ['revocation', 'later'].map((name) =>
   defineRecordKind({
     name,
-    parse: shaped({}),
+    parse: shapeValidator({}),
     budget: 1_000,
-    takesAccessAway: name === 'revocation',
+    revokesAccess: name === 'revocation',
   }),
 )
 
@@ -93,7 +93,7 @@ export class SimNode {
     this.machine = machine
     this.watch = watch
     this.id = id
-    this.address = sim.world.addressOf(id)
+    this.address = sim.world.getAddress(id)
     this.disk = disk
     this.timers = timers
     const calls: Calls = {
@@ -119,8 +119,8 @@ export class SimNode {
     const changed = (key: string, live: unknown) =>
       void (live ? this.enforced.add(key) : this.enforced.delete(key))
     this.records.handle(...KINDS.map((kind) => recordHandler(kind, changed)))
-    const startOf = (nodeId: string) => this.process.gossiper.cluster.node(nodeId)?.generation
-    const order = new NodeOrder({ nodeId: id, nodes, startOf })
+    const getStartMs = (nodeId: string) => this.process.gossiper.cluster.node(nodeId)?.generation
+    const order = new NodeOrder({ nodeId: id, nodes, getStartMs })
     this.calls = calls
     this.order = order
     this.bus = new EventBus(id, timers)
@@ -135,7 +135,7 @@ export class SimNode {
       random: sim.random,
       receiverAt: () => ({ post, close: () => {} }),
       stateDir: disk === undefined ? '' : 'disk',
-      ...(disk && { fileAt: () => disk.webhookFile(pause) }),
+      ...(disk && { openFile: () => disk.webhookFile(pause) }),
     })
     this.webhooks.reload({ webhooks: [WEBHOOK] })
     const parts = [this.records, this.sharing.shared, this.webhooks]
@@ -188,7 +188,7 @@ export class SimNode {
     this.state = 'stopping'
     this.advertise(LEAVING_KEY, 'true')
     for (const feature of this.features) await feature.leave?.()
-    const sent = lastEventsSent(() => !this.sharing.shared.news.isBusy, this.timers)
+    const sent = waitForLastEvents(() => !this.sharing.shared.updates.isBusy, this.timers)
     await Promise.all([sent, this.webhooks.flush()])
   }
 
@@ -223,18 +223,18 @@ export class SimNode {
   private async join(addresses: readonly string[]): Promise<void> {
     const { sim, timers, logger } = this
     const process = sim.world.start(this.id, addresses, this.machine.skewMs + sim.skippedMs, {
-      lookUp: (joinAddress) => void timers.after(1, () => join.lookUp(joinAddress)),
+      lookUp: (joinAddress) => void timers.after(1, () => join.resolveAndContact(joinAddress)),
       event: (event) => {
-        if (event.type === 'joined') join.met(event.address)
+        if (event.type === 'joined') join.recordPeer(event.address)
         sim.wake()
       },
     })
     const { gossiper, table } = process
-    const visits = new NodeVisits({
+    const visits = new InitialSync({
       cluster: gossiper.cluster,
       table,
-      survey: async (address) => sim.survey(this, address),
-      catchUp: async (nodeId) => (join.isVisiting ? this.catchUp(nodeId) : undefined),
+      probe: async (address) => sim.survey(this, address),
+      catchUp: async (nodeId) => (join.isSyncing ? this.catchUp(nodeId) : undefined),
       sleep: async (delayMs) => timers.wait(delayMs),
     })
     const place = parseHostPort(this.address) as HostPort
@@ -245,10 +245,10 @@ export class SimNode {
         abortIfJoinFails: true,
       },
       needsRecords: this.records.needsPeers,
-      place: { bound: place, advertised: place },
+      addresses: { bound: place, advertised: place },
       contact: (found, nowMs) => gossiper.contact(found, nowMs),
-      visit: async (address) => visits.visit(address),
-      idTaken: () => gossiper.idHolder && 'the id is taken',
+      syncFrom: async (address) => visits.syncFrom(address),
+      getIdConflict: () => gossiper.idHolder && 'the id is taken',
       timers,
       logger,
     })
@@ -258,8 +258,8 @@ export class SimNode {
     for (const [key, value] of GOSSIPED_FEATURES) this.advertise(key, value)
     this.records.start()
     await join.wait()
-    gossiper.beginAlone()
-    await this.records.settle()
+    gossiper.bootstrap()
+    await this.records.finishStartup()
   }
 
   private async catchUp(nodeId: string): Promise<void> {
@@ -271,6 +271,6 @@ export class SimNode {
   private advertise(key: string, value: string): void {
     const { gossiper, table, nowMs } = this.process
     gossiper.upsertLocal(key, value)
-    table.upserted(this.id, key, value, nowMs)
+    table.upsertKey(this.id, key, value, nowMs)
   }
 }

@@ -25,7 +25,7 @@ export interface DnsRecord {
 }
 
 /** A parsed resource record, with the offsets at which the record and its data start. */
-interface ReadRecord extends DnsRecord {
+interface ParsedRecord extends DnsRecord {
   readonly start: number
   readonly dataStart: number
 }
@@ -34,7 +34,7 @@ export interface DnsResponse {
   readonly bytes: Buffer
   readonly code: number
   /** The records of all sections, in order. Names are lowercase and end with a dot. */
-  readonly records: readonly ReadRecord[]
+  readonly records: readonly ParsedRecord[]
 }
 
 /**
@@ -50,8 +50,8 @@ export function writeMessage(message: {
   readonly updates: readonly DnsRecord[]
 }): Buffer {
   const { id, opcode, name, updates } = message
-  const header = words(id, opcode << 11, 1, 0, updates.length, 0)
-  const question = [writeName(name), words(TYPE.soa, CLASS.internet)]
+  const header = writeUint16s(id, opcode << 11, 1, 0, updates.length, 0)
+  const question = [writeName(name), writeUint16s(TYPE.soa, CLASS.internet)]
   return Buffer.concat([header, ...question, ...updates.map(writeRecord)])
 }
 
@@ -63,8 +63,8 @@ export function writeRecord(
   record: Omit<DnsRecord, 'name'> & { readonly name: string | number },
 ): Buffer {
   const { name, type, ttl, data } = record
-  const fields = words(type, record.class, ttl >>> 16, ttl & 0xffff, data.length)
-  const owner = typeof name === 'number' ? words(0xc000 | name) : writeName(name)
+  const fields = writeUint16s(type, record.class, ttl >>> 16, ttl & 0xffff, data.length)
+  const owner = typeof name === 'number' ? writeUint16s(0xc000 | name) : writeName(name)
   return Buffer.concat([owner, fields, data])
 }
 
@@ -72,14 +72,17 @@ export function writeRecord(
 export function writeName(name: string): Buffer {
   const labels = name === '.' ? [] : name.toLowerCase().replace(/\.$/, '').split('.')
   const parts = labels.map((label) => Buffer.from(label))
-  const bytes = Buffer.concat([...parts.flatMap((it) => [Buffer.of(it.length), it]), Buffer.of(0)])
-  const fits = parts.every(({ length }) => length > 0 && length <= LABEL_BYTES_MAX)
-  if (!fits || bytes.length > NAME_BYTES_MAX) throw new Error(`${name} is not a DNS name`)
+  const bytes = Buffer.concat([
+    ...parts.flatMap((part) => [Buffer.of(part.length), part]),
+    Buffer.of(0),
+  ])
+  const areLabelsValid = parts.every(({ length }) => length > 0 && length <= LABEL_BYTES_MAX)
+  if (!areLabelsValid || bytes.length > NAME_BYTES_MAX) throw new Error(`${name} is not a DNS name`)
   return bytes
 }
 
 /** Writes 16-bit numbers in network byte order. */
-export function words(...values: readonly number[]): Buffer {
+export function writeUint16s(...values: readonly number[]): Buffer {
   const bytes = Buffer.allocUnsafe(2 * values.length)
   values.forEach((value, index) => bytes.writeUInt16BE(value & 0xffff, 2 * index))
   return bytes
@@ -90,9 +93,10 @@ export function words(...values: readonly number[]): Buffer {
  */
 export function readResponse(bytes: Buffer): DnsResponse {
   let offset = HEADER_BYTES
-  for (let left = bytes.readUInt16BE(4); left > 0; left--) offset = readName(bytes, offset).end + 4
+  for (let remaining = bytes.readUInt16BE(4); remaining > 0; remaining--)
+    offset = readName(bytes, offset).end + 4
   const count = bytes.readUInt16BE(6) + bytes.readUInt16BE(8) + bytes.readUInt16BE(10)
-  const records: ReadRecord[] = []
+  const records: ParsedRecord[] = []
   while (records.length < count) {
     const start = offset
     const { name, end } = readName(bytes, start)

@@ -1,6 +1,10 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { SerialQueue } from '../../../../std/serial-queue.ts'
-import { txtValueOf, type Challenge, type ChallengeSolver } from '../protocol/challenge-solver.ts'
+import {
+  computeTxtValue,
+  type Challenge,
+  type ChallengeSolver,
+} from '../protocol/challenge-solver.ts'
 import type { AcmeDnsConfig } from '../settings.ts'
 import { runHook } from './run-hook.ts'
 import { updateZone, type TxtChange } from './update-zone.ts'
@@ -14,42 +18,47 @@ const CHANGE_TIMEOUT_MS = 120_000
  * does not check for propagation; it just waits for `acme.dns.delay`. `onCleanupError` is called if
  * a record cannot be removed.
  */
-export function dnsSolver(
+export function createDnsSolver(
   config: AcmeDnsConfig,
-  onLeftOver: (error: unknown) => void = () => {},
+  onCleanupError: (error: unknown) => void = () => {},
 ): ChallengeSolver {
   const queue = new SerialQueue()
   const change = (action: TxtChange['action'], challenge: Challenge, signal?: AbortSignal) =>
-    queue.run(() => apply(config, { action, ...recordOf(challenge, config) }, signal))
+    queue.run(() => applyChange(config, { action, ...toTxtRecord(challenge, config) }, signal))
   return {
     type: 'dns-01',
     present: (challenge, signal) => change('present', challenge, signal),
     settle: (_challenges, signal) => delay(config.delayMs, undefined, { signal }),
-    cleanUp: (challenge) => change('cleanup', challenge).catch(onLeftOver),
+    cleanUp: (challenge) => change('cleanup', challenge).catch(onCleanupError),
   }
 }
 
-function recordOf(
+function toTxtRecord(
   { name, keyAuthorization }: Challenge,
   { target }: AcmeDnsConfig,
 ): Omit<TxtChange, 'action'> {
-  const value = txtValueOf({ keyAuthorization })
+  const value = computeTxtValue({ keyAuthorization })
   const owner = target === '' ? `_acme-challenge.${name}` : target.toLowerCase().replace(/\.$/, '')
   return { name: `${owner}.`, value }
 }
 
-async function apply(config: AcmeDnsConfig, txt: TxtChange, signal?: AbortSignal): Promise<void> {
+async function applyChange(
+  config: AcmeDnsConfig,
+  txt: TxtChange,
+  signal?: AbortSignal,
+): Promise<void> {
   signal?.throwIfAborted()
-  const limit = new AbortController()
-  const abort = (): void => limit.abort(signal?.reason)
-  const late = (): void => limit.abort(new Error(`changing the DNS record ${txt.name} timed out after 2 minutes`))
-  const timer = setTimeout(late, CHANGE_TIMEOUT_MS)
+  const controller = new AbortController()
+  const abort = (): void => controller.abort(signal?.reason)
+  const onTimeout = (): void =>
+    controller.abort(new Error(`changing the DNS record ${txt.name} timed out after 2 minutes`))
+  const timer = setTimeout(onTimeout, CHANGE_TIMEOUT_MS)
   signal?.addEventListener('abort', abort)
   try {
-    if (config.hook === '') await updateZone(config.rfc2136, txt, limit.signal)
-    else await runHook(config.hook, [txt.action, txt.name, txt.value], limit.signal)
+    if (config.hook === '') await updateZone(config.rfc2136, txt, controller.signal)
+    else await runHook(config.hook, [txt.action, txt.name, txt.value], controller.signal)
   } catch (error) {
-    limit.signal.throwIfAborted()
+    controller.signal.throwIfAborted()
     throw error
   } finally {
     clearTimeout(timer)

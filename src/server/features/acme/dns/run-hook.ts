@@ -2,7 +2,7 @@ import { spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { resolve } from 'node:path'
 import { MASK } from '../../../../std/mask-url.ts'
-import { oneLine } from '../protocol/acme-error.ts'
+import { sanitizeLine } from '../protocol/acme-error.ts'
 
 const OUTPUT_LENGTH_MAX = 300
 /**
@@ -46,16 +46,16 @@ export async function runHook(
   } finally {
     child.stderr.destroy()
   }
-  const reason = oneLine(withoutSecrets(output).trimEnd().slice(-OUTPUT_LENGTH_MAX))
-  const end = child.signalCode ?? `exit code ${child.exitCode}`
-  throw new Error(`the hook ${path} ended with ${end}${reason === '' ? '' : `: ${reason}`}`)
+  const reason = sanitizeLine(maskSecrets(output).trimEnd().slice(-OUTPUT_LENGTH_MAX))
+  const exitStatus = child.signalCode ?? `exit code ${child.exitCode}`
+  throw new Error(`the hook ${path} ended with ${exitStatus}${reason === '' ? '' : `: ${reason}`}`)
 }
 
 /**
  * Masks the values of environment variables that look like secrets. The output reaches logs and the
  * API, and a hook that runs with `set -x` prints its credentials.
  */
-function withoutSecrets(output: string): string {
+function maskSecrets(output: string): string {
   let text = output
   for (const [name, value = ''] of Object.entries(process.env)) {
     const isSecret = SECRET_VARIABLE.test(name) && value.length >= SECRET_LENGTH_MIN

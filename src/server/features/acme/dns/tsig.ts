@@ -1,6 +1,6 @@
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import type { SecretText } from '../../../../config/schema/secret-text.ts'
-import { CLASS, readName, TYPE, words, writeName, writeRecord } from './dns-message.ts'
+import { CLASS, readName, TYPE, writeUint16s, writeName, writeRecord } from './dns-message.ts'
 import type { DnsResponse } from './dns-message.ts'
 
 /** A TSIG key shared between Piko and a name server (RFC 8945). */
@@ -15,7 +15,7 @@ export interface TsigKey {
 /** The allowed clock skew. RFC 8945 §10 recommends this value. */
 const FUDGE_SECONDS = 300
 
-const ERRORS: Readonly<Record<number, string>> = {
+const TSIG_ERRORS: Readonly<Record<number, string>> = {
   16: 'it has a different secret for the key (BADSIG)',
   17: 'it has no key of this name and algorithm (BADKEY)',
   18: 'its clock differs by more than 5 minutes (BADTIME)',
@@ -30,13 +30,13 @@ export function signMessage(
   key: TsigKey,
   dateMs: number,
 ): { bytes: Buffer; mac: Buffer } {
-  const timers = Buffer.concat([Buffer.alloc(6), words(FUDGE_SECONDS)])
+  const timers = Buffer.concat([Buffer.alloc(6), writeUint16s(FUDGE_SECONDS)])
   timers.writeUIntBE(Math.floor(dateMs / 1_000), 0, 6)
-  const noError = words(0, 0)
-  const mac = macOf(key, [message], [timers, noError])
+  const noError = writeUint16s(0, 0)
+  const mac = computeMac(key, [message], [timers, noError])
   const id = message.subarray(0, 2)
   const algorithm = writeName(key.keyAlgorithm)
-  const data = Buffer.concat([algorithm, timers, words(mac.length), mac, id, noError])
+  const data = Buffer.concat([algorithm, timers, writeUint16s(mac.length), mac, id, noError])
   const record = writeRecord({ name: key.keyName, type: TYPE.tsig, class: CLASS.any, ttl: 0, data })
   const bytes = Buffer.concat([message, record])
   bytes.writeUInt16BE(1, 10)
@@ -48,38 +48,46 @@ export function signMessage(
  * `requestMac` (RFC 8945 §5.4). Returns an error message, or undefined if the signature is valid.
  * Throws a RangeError if the signature is malformed.
  */
-export function signatureProblem(
+export function verifySignature(
   { bytes, records }: DnsResponse,
   key: TsigKey,
   { requestMac, dateMs }: { readonly requestMac: Buffer; readonly dateMs: number },
 ): string | undefined {
   const record = records.at(-1)
-  const additional = bytes.readUInt16BE(10)
-  if (record?.type !== TYPE.tsig || additional === 0) return 'its response is not signed'
+  const additionalCount = bytes.readUInt16BE(10)
+  if (record?.type !== TYPE.tsig || additionalCount === 0) return 'its response is not signed'
   const { end } = readName(bytes, record.dataStart)
   const macEnd = end + 10 + bytes.readUInt16BE(end + 8)
   const error = bytes.readUInt16BE(macEnd + 2)
-  if (error !== 0) return ERRORS[error] ?? `it refused the signature with the error ${error}`
+  if (error !== 0) return TSIG_ERRORS[error] ?? `it refused the signature with the error ${error}`
   const unsigned = Buffer.from(bytes.subarray(0, record.start))
   unsigned.writeUInt16BE(bytes.readUInt16BE(macEnd), 0)
-  unsigned.writeUInt16BE(additional - 1, 10)
-  const covered = [words(requestMac.length), requestMac, unsigned]
-  const expected = macOf(key, covered, [bytes.subarray(end, end + 8), bytes.subarray(macEnd + 2)])
+  unsigned.writeUInt16BE(additionalCount - 1, 10)
+  const signedParts = [writeUint16s(requestMac.length), requestMac, unsigned]
+  const expected = computeMac(key, signedParts, [
+    bytes.subarray(end, end + 8),
+    bytes.subarray(macEnd + 2),
+  ])
   const mac = bytes.subarray(end + 10, macEnd)
   if (mac.length !== expected.length || !timingSafeEqual(mac, expected)) {
     return 'its response has a wrong signature'
   }
   const skewSeconds = Math.abs(dateMs / 1_000 - bytes.readUIntBE(end, 6))
-  return skewSeconds > bytes.readUInt16BE(end + 6) ? ERRORS[18] : undefined
+  return skewSeconds > bytes.readUInt16BE(end + 6) ? TSIG_ERRORS[18] : undefined
 }
 
 /**
  * Computes the MAC over the message, the key's name, class, TTL and algorithm, and then `rest`,
  * which holds the timers and the error code (RFC 8945 §4.3).
  */
-function macOf(key: TsigKey, message: readonly Buffer[], rest: readonly Buffer[]): Buffer {
+function computeMac(key: TsigKey, message: readonly Buffer[], rest: readonly Buffer[]): Buffer {
   const { keyName, keyAlgorithm, keySecret } = key
-  const variables = [writeName(keyName), words(CLASS.any, 0, 0), writeName(keyAlgorithm), ...rest]
+  const variables = [
+    writeName(keyName),
+    writeUint16s(CLASS.any, 0, 0),
+    writeName(keyAlgorithm),
+    ...rest,
+  ]
   return createHmac(keyAlgorithm.replace('hmac-', ''), Buffer.from(keySecret.reveal(), 'base64'))
     .update(Buffer.concat([...message, ...variables]))
     .digest()

@@ -3,9 +3,17 @@ import { connect } from 'node:net'
 import { addAbortSignal } from 'node:stream'
 import { assert } from '../../../../std/assert.ts'
 import { formatHostPort, type HostPort } from '../../../../std/host-port.ts'
-import { CLASS, OPCODE, readName, readResponse, TYPE, words, writeMessage } from './dns-message.ts'
+import {
+  CLASS,
+  OPCODE,
+  readName,
+  readResponse,
+  TYPE,
+  writeUint16s,
+  writeMessage,
+} from './dns-message.ts'
 import type { DnsRecord, DnsResponse } from './dns-message.ts'
-import { signatureProblem, signMessage, type TsigKey } from './tsig.ts'
+import { verifySignature, signMessage, type TsigKey } from './tsig.ts'
 
 /** A value to add to or remove from a TXT record set. Other values in the set are left alone. */
 export interface TxtChange {
@@ -21,21 +29,21 @@ interface NameServer extends TsigKey {
   readonly zone: string
 }
 
-interface Request {
+interface DnsRequest {
   readonly opcode: number
   readonly name: string
   readonly updates: readonly DnsRecord[]
 }
 
-type Ask = (request: Request) => Promise<DnsResponse>
+type SendRequest = (request: DnsRequest) => Promise<DnsResponse>
 
 const TTL_SECONDS = 30
 const IDLE_TIMEOUT_MS = 10_000
-const ALIASES_MAX = 8
-const NO_SUCH_NAME = 3
+const CNAME_HOPS_MAX = 8
+const NXDOMAIN = 3
 
 /** Response code names (RFC 2136 §2.2). */
-const CODES: Readonly<Record<number, string>> = {
+const RCODE_NAMES: Readonly<Record<number, string>> = {
   1: 'FORMERR',
   2: 'SERVFAIL',
   3: 'NXDOMAIN',
@@ -53,19 +61,21 @@ export async function updateZone(
 ): Promise<void> {
   const { server } = target
   assert(server !== undefined, 'rfc2136.server is set')
-  const ask: Ask = (request) => exchange({ ...target, server }, request, signal)
+  const sendRequest: SendRequest = (request) => exchange({ ...target, server }, request, signal)
   try {
     const { name, zone } =
-      target.zone === '' ? await locate(change.name, ask) : { ...change, zone: target.zone }
+      target.zone === ''
+        ? await resolveNameAndZone(change.name, sendRequest)
+        : { ...change, zone: target.zone }
     const data = Buffer.concat([Buffer.of(change.value.length), Buffer.from(change.value)])
     // §2.5.1 adds a record to an RRset, and §2.5.4 deletes one record from it.
     const isAdded = change.action === 'present'
-    const how = isAdded
+    const classAndTtl = isAdded
       ? { class: CLASS.internet, ttl: TTL_SECONDS }
       : { class: CLASS.none, ttl: 0 }
-    const updates = [{ name, type: TYPE.txt, data, ...how }]
-    const { code } = await ask({ opcode: OPCODE.update, name: zone, updates })
-    if (code !== 0) throw new Error(`it answered ${CODES[code] ?? code} for the zone ${zone}`)
+    const updates = [{ name, type: TYPE.txt, data, ...classAndTtl }]
+    const { code } = await sendRequest({ opcode: OPCODE.update, name: zone, updates })
+    if (code !== 0) throw new Error(`it answered ${RCODE_NAMES[code] ?? code} for the zone ${zone}`)
   } catch (cause) {
     const message = `the name server ${formatHostPort(server)} did not update ${change.name}`
     throw new Error(message, { cause })
@@ -76,12 +86,18 @@ export async function updateZone(
  * Follows CNAME records to the final name and finds its zone. A CNAME synthesized from a wildcard
  * is not followed: it points to the nodes, and a record at the name itself overrides it (RFC 4592).
  */
-async function locate(first: string, ask: Ask): Promise<{ name: string; zone: string }> {
-  let name = first
-  for (let aliases = 0; aliases <= ALIASES_MAX; aliases++) {
-    const { alias } = await lookUp(name, ask)
-    if (alias === undefined || alias === (await lookUp(`*.${parentOf(name)}`, ask)).alias) {
-      return { name, zone: await zoneOf(name, ask) }
+async function resolveNameAndZone(
+  startName: string,
+  sendRequest: SendRequest,
+): Promise<{ name: string; zone: string }> {
+  let name = startName
+  for (let hops = 0; hops <= CNAME_HOPS_MAX; hops++) {
+    const { alias } = await lookUp(name, sendRequest)
+    if (
+      alias === undefined ||
+      alias === (await lookUp(`*.${getParentName(name)}`, sendRequest)).alias
+    ) {
+      return { name, zone: await findZone(name, sendRequest) }
     }
     name = alias
   }
@@ -92,30 +108,33 @@ async function locate(first: string, ask: Ask): Promise<{ name: string; zone: st
  * Finds the zone that contains `name`. The response for a CNAME describes its target's zone, so
  * this walks up to the nearest ancestor that is not a CNAME.
  */
-async function zoneOf(name: string, ask: Ask): Promise<string> {
-  const { alias, zone, code } = await lookUp(name, ask)
-  if (alias !== undefined && parentOf(name) !== '') return zoneOf(parentOf(name), ask)
-  if (zone !== undefined && (code === 0 || code === NO_SUCH_NAME)) return zone
-  throw new Error(`it has no zone for ${name}${code === 0 ? '' : ` (${CODES[code] ?? code})`}`)
+async function findZone(name: string, sendRequest: SendRequest): Promise<string> {
+  const { alias, zone, code } = await lookUp(name, sendRequest)
+  if (alias !== undefined && getParentName(name) !== '')
+    return findZone(getParentName(name), sendRequest)
+  if (zone !== undefined && (code === 0 || code === NXDOMAIN)) return zone
+  throw new Error(
+    `it has no zone for ${name}${code === 0 ? '' : ` (${RCODE_NAMES[code] ?? code})`}`,
+  )
 }
 
 async function lookUp(
   name: string,
-  ask: Ask,
+  sendRequest: SendRequest,
 ): Promise<{ alias: string | undefined; zone: string | undefined; code: number }> {
-  const { bytes, code, records } = await ask({ opcode: OPCODE.query, name, updates: [] })
+  const { bytes, code, records } = await sendRequest({ opcode: OPCODE.query, name, updates: [] })
   const cname = records.find((record) => record.type === TYPE.cname && record.name === name)
   const zone = records.find(({ type }) => type === TYPE.soa)?.name
   return { alias: cname && readName(bytes, cname.dataStart).name, zone, code }
 }
 
-function parentOf(name: string): string {
+function getParentName(name: string): string {
   return name.slice(name.indexOf('.') + 1)
 }
 
 async function exchange(
   target: TsigKey & { readonly server: HostPort },
-  request: Request,
+  request: DnsRequest,
   signal: AbortSignal,
 ): Promise<DnsResponse> {
   const message = writeMessage({ id: randomInt(65_536), ...request })
@@ -123,7 +142,7 @@ async function exchange(
   const received = await send(target.server, bytes, signal)
   try {
     const response = readResponse(received)
-    const problem = signatureProblem(response, target, { requestMac: mac, dateMs: Date.now() })
+    const problem = verifySignature(response, target, { requestMac: mac, dateMs: Date.now() })
     if (problem === undefined) return response
     throw new Error(problem)
   } catch (error) {
@@ -138,10 +157,10 @@ async function exchange(
 async function send(server: HostPort, message: Buffer, signal: AbortSignal): Promise<Buffer> {
   const socket = addAbortSignal(signal, connect({ ...server, timeout: IDLE_TIMEOUT_MS }))
   socket.once('timeout', () => socket.destroy(new Error('it did not answer in time')))
-  socket.write(Buffer.concat([words(message.length), message]))
+  socket.write(Buffer.concat([writeUint16s(message.length), message]))
   let received = Buffer.of()
-  for await (const piece of socket as AsyncIterable<Buffer>) {
-    received = Buffer.concat([received, piece])
+  for await (const chunk of socket as AsyncIterable<Buffer>) {
+    received = Buffer.concat([received, chunk])
     const end = received.length < 2 ? Infinity : 2 + received.readUInt16BE(0)
     if (received.length >= end) return received.subarray(2, end)
   }

@@ -86,12 +86,15 @@ test.each([
   [21, [edns({ size: 4_096 })], 'udp', 21],
   [22, [edns({ size: 4_096 })], 'udp', 0],
   [VALUES_MAX + 1, [edns({ size: 512 })], 'tcp', VALUES_MAX],
-])('ChallengeZones: a response with %i values is truncated only if it does not fit (%#)', (count, additional, transport, sent) => {
-  const zones = delegated(
-    new ChallengeZones(),
-    Array.from({ length: count }, (_, i) => String(i).padEnd(43)),
-  )
-  const records = sent === 0 ? ' tc' : ' txt'.repeat(sent)
-  const expected = `ok aa${records}${' opt'.repeat(additional.length)}`
-  expect(ask(dnsQuery({ additional }), zones, transport)).toBe(expected)
-})
+])(
+  'ChallengeZones: a response with %i values is truncated only if it does not fit (%#)',
+  (count, additional, transport, sent) => {
+    const zones = delegated(
+      new ChallengeZones(),
+      Array.from({ length: count }, (_, i) => String(i).padEnd(43)),
+    )
+    const records = sent === 0 ? ' tc' : ' txt'.repeat(sent)
+    const expected = `ok aa${records}${' opt'.repeat(additional.length)}`
+    expect(ask(dnsQuery({ additional }), zones, transport)).toBe(expected)
+  },
+)

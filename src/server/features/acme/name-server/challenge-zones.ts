@@ -2,12 +2,12 @@
 
 import { BoundedMap } from '../../../../std/bounded-map.ts'
 import { CLASS, HEADER_BYTES, OPCODE, readName, readResponse, TYPE } from '../dns/dns-message.ts'
-import { words, writeName, writeRecord, type DnsRecord } from '../dns/dns-message.ts'
+import { writeUint16s, writeName, writeRecord, type DnsRecord } from '../dns/dns-message.ts'
 
 /** The maximum size of a query and of a UDP response. This size is never fragmented over IPv6. */
 export const MESSAGE_BYTES_MAX = 1_232
 /** The maximum UDP response size for clients without EDNS (RFC 1035 §2.3.4). */
-const PLAIN_BYTES_MAX = 512
+const NON_EDNS_BYTES_MAX = 512
 /** A query carries at most an OPT record, a signature and the SOA record of an IXFR. */
 const QUERY_RECORDS_MAX = 3
 /**
@@ -23,7 +23,7 @@ const MAILBOX = 'nobody.invalid'
  * The SOA serial and the timers for secondary servers, which the zone never has. The last field is
  * TTL_SECONDS.
  */
-const SOA_NUMBERS = words(0, 1, 0, 3_600, 0, 600, 0, 36_000, 0, 0)
+const SOA_NUMBERS = writeUint16s(0, 1, 0, 3_600, 0, 600, 0, 36_000, 0, 0)
 /**
  * Disables caching in resolvers, including negative caching (RFC 2308 §5). A wildcard and its base
  * name are validated at the same DNS name within a second, and each new attempt must see its new
@@ -39,7 +39,7 @@ const FLAG = {
   recursionDesired: 0x0100,
 } as const
 const DNSSEC_OK = 0x8000
-const CODE = {
+const RCODE = {
   ok: 0,
   malformed: 1,
   failure: 2,
@@ -75,7 +75,7 @@ interface Query {
   readonly options: readonly DnsRecord[]
 }
 
-interface Outcome {
+interface QueryResult {
   readonly code: number
   readonly answers?: readonly Buffer[]
   /** The SOA record for the authority section of a negative response (RFC 2308 §3). */
@@ -103,12 +103,12 @@ export class ChallengeZones {
   private readonly values = new BoundedMap<string, { zone: string; text: string }>(VALUES_MAX)
 
   delegate({ domains, nameServer }: Delegation): void {
-    this.zones = { names: new Set(domains.map(zoneOf)), server: writeName(nameServer) }
+    this.zones = { names: new Set(domains.map(toZoneName)), server: writeName(nameServer) }
   }
 
   /** Adds a TXT record under a caller-chosen key. `text` must not exceed 255 bytes. */
   present(key: string, domain: string, text: string): void {
-    this.values.set(key, { zone: zoneOf(domain), text })
+    this.values.set(key, { zone: toZoneName(domain), text })
   }
 
   withdraw(key: string): void {
@@ -125,48 +125,50 @@ export class ChallengeZones {
     }
     const query = readQuery(bytes)
     const isQuery = (bytes.readUInt16BE(2) & FLAG.opcode) >> 11 === OPCODE.query
-    const outcome = isQuery ? this.outcomeOf(query) : { code: CODE.notImplemented }
-    return writeResponse(bytes, query, outcome, transport)
+    const result = isQuery ? this.resolve(query) : { code: RCODE.notImplemented }
+    return writeResponse(bytes, query, result, transport)
   }
 
-  private outcomeOf({ question, name, options }: Query): Outcome {
+  private resolve({ question, name, options }: Query): QueryResult {
     const [option] = options
     // RFC 6891 §6.1.1 to §6.1.3. Unknown options and flags are ignored.
-    if (options.length > 1 || (option && option.name !== '.')) return { code: CODE.malformed }
-    if (option && ((option.ttl >>> 16) & 0xff) !== 0) return { code: CODE.badVersion }
-    if (question.length === 0 || (option && !hasWholeOptions(option.data))) {
-      return { code: CODE.malformed }
+    if (options.length > 1 || (option && option.name !== '.')) return { code: RCODE.malformed }
+    if (option && ((option.ttl >>> 16) & 0xff) !== 0) return { code: RCODE.badVersion }
+    if (question.length === 0 || (option && !hasWellFormedOptions(option.data))) {
+      return { code: RCODE.malformed }
     }
-    if (this.zones === undefined) return { code: CODE.failure }
+    if (this.zones === undefined) return { code: RCODE.failure }
     const type = question.readUInt16BE(question.length - 4)
     const isInternet = question.readUInt16BE(question.length - 2) === CLASS.internet
     // Delegated domains contain no `_`, so only the last `_acme-challenge` label can start a zone.
     const zone = name.slice(name.lastIndexOf(`.${PREFIX}`) + 1)
     const isTransfer = type === TYPE.axfr || type === TYPE.ixfr
-    if (!this.zones.names.has(zone) || !isInternet || isTransfer) return { code: CODE.refused }
+    if (!this.zones.names.has(zone) || !isInternet || isTransfer) return { code: RCODE.refused }
 
     // The zone name is a suffix of the question name. On the wire it is one byte longer than as a
     // string.
-    const owner = HEADER_BYTES + question.length - 4 - (zone.length + 1)
-    const record = (kind: number, ...data: readonly Buffer[]): Buffer => {
+    const ownerOffset = HEADER_BYTES + question.length - 4 - (zone.length + 1)
+    const buildRecord = (kind: number, ...data: readonly Buffer[]): Buffer => {
       const fields = { type: kind, class: CLASS.internet, ttl: TTL_SECONDS }
-      return writeRecord({ name: owner, ...fields, data: Buffer.concat(data) })
+      return writeRecord({ name: ownerOffset, ...fields, data: Buffer.concat(data) })
     }
-    const soa = record(TYPE.soa, this.zones.server, writeName(MAILBOX), SOA_NUMBERS)
-    if (name !== zone) return { code: CODE.noSuchName, authority: soa }
-    if (type === TYPE.soa || type === TYPE.any) return { code: CODE.ok, answers: [soa] }
-    if (type === TYPE.ns) return { code: CODE.ok, answers: [record(type, this.zones.server)] }
-    const texts = type === TYPE.txt ? this.textsOf(zone) : []
-    const answers = texts.map((text) => record(type, Buffer.of(text.length), Buffer.from(text)))
-    return answers.length > 0 ? { code: CODE.ok, answers } : { code: CODE.ok, authority: soa }
+    const soa = buildRecord(TYPE.soa, this.zones.server, writeName(MAILBOX), SOA_NUMBERS)
+    if (name !== zone) return { code: RCODE.noSuchName, authority: soa }
+    if (type === TYPE.soa || type === TYPE.any) return { code: RCODE.ok, answers: [soa] }
+    if (type === TYPE.ns) return { code: RCODE.ok, answers: [buildRecord(type, this.zones.server)] }
+    const texts = type === TYPE.txt ? this.getTxtValues(zone) : []
+    const answers = texts.map((text) =>
+      buildRecord(type, Buffer.of(text.length), Buffer.from(text)),
+    )
+    return answers.length > 0 ? { code: RCODE.ok, answers } : { code: RCODE.ok, authority: soa }
   }
 
-  private textsOf(zone: string): string[] {
-    return [...this.values.values()].filter((one) => one.zone === zone).map(({ text }) => text)
+  private getTxtValues(zone: string): string[] {
+    return [...this.values.values()].filter((value) => value.zone === zone).map(({ text }) => text)
   }
 }
 
-function zoneOf(domain: string): string {
+function toZoneName(domain: string): string {
   return `${PREFIX}${domain}.`
 }
 
@@ -174,7 +176,7 @@ function zoneOf(domain: string): string {
  * Whether an OPT record's data is a well-formed sequence of code, length and value (RFC 6891
  * §6.1.2, §7).
  */
-function hasWholeOptions(data: Buffer): boolean {
+function hasWellFormedOptions(data: Buffer): boolean {
   let offset = 0
   while (offset + 4 <= data.length) offset += 4 + data.readUInt16BE(offset + 2)
   return offset === data.length
@@ -208,36 +210,48 @@ function readQuery(bytes: Buffer): Query {
  * (RFC 6891 §7). It is therefore never larger than the query, and useless for amplification attacks
  * with a spoofed source address.
  */
-function writeResponse(bytes: Buffer, query: Query, outcome: Outcome, how: Transport): Buffer {
+function writeResponse(
+  bytes: Buffer,
+  query: Query,
+  result: QueryResult,
+  transport: Transport,
+): Buffer {
   const { question, options } = query
   const [option] = options
-  const { code, answers = [], authority } = outcome
+  const { code, answers = [], authority } = result
   const records = authority === undefined ? answers : [authority]
-  const additional = option === undefined ? [] : [optionsRecord(option, code)]
+  const additional = option === undefined ? [] : [writeOptRecord(option, code)]
   const flags =
     (bytes.readUInt16BE(2) & (FLAG.opcode | FLAG.recursionDesired)) |
     FLAG.response |
     (records.length > 0 ? FLAG.authoritative : 0) |
     (code & 0x0f)
-  const write = (more: number, counts: readonly number[], body: readonly Buffer[]): Buffer => {
-    const all = [Math.sign(question.length), ...counts, additional.length]
-    const header = words(bytes.readUInt16BE(0), flags | more, ...all)
+  const write = (
+    extraFlags: number,
+    counts: readonly number[],
+    body: readonly Buffer[],
+  ): Buffer => {
+    const sectionCounts = [Math.sign(question.length), ...counts, additional.length]
+    const header = writeUint16s(bytes.readUInt16BE(0), flags | extraFlags, ...sectionCounts)
     return Buffer.concat([header, question, ...body, ...additional])
   }
-  const whole = write(0, [answers.length, records.length - answers.length], records)
+  const fullResponse = write(0, [answers.length, records.length - answers.length], records)
   // RFC 6891 §6.2.3: the OPT class field is the client's UDP size limit. Values below 512 count as
   // 512.
-  const bytesMax = Math.min(MESSAGE_BYTES_MAX, Math.max(PLAIN_BYTES_MAX, option?.class ?? 0))
-  const fits = how === 'tcp' || records.length === 0 || (how === 'udp' && whole.length <= bytesMax)
-  return fits ? whole : write(FLAG.truncated, [0, 0], [])
+  const bytesMax = Math.min(MESSAGE_BYTES_MAX, Math.max(NON_EDNS_BYTES_MAX, option?.class ?? 0))
+  const fits =
+    transport === 'tcp' ||
+    records.length === 0 ||
+    (transport === 'udp' && fullResponse.length <= bytesMax)
+  return fits ? fullResponse : write(FLAG.truncated, [0, 0], [])
 }
 
 /**
  * Builds the response's OPT record: EDNS version 0, the upper bits of the response code, and the
  * query's DO bit (RFC 3225 §3).
  */
-function optionsRecord(ofQuery: DnsRecord, code: number): Buffer {
-  const ttl = ((code >> 4) << 24) | (ofQuery.ttl & DNSSEC_OK)
+function writeOptRecord(queryOpt: DnsRecord, code: number): Buffer {
+  const ttl = ((code >> 4) << 24) | (queryOpt.ttl & DNSSEC_OK)
   const fields = { type: TYPE.opt, class: MESSAGE_BYTES_MAX, ttl }
   return writeRecord({ name: '.', ...fields, data: Buffer.of() })
 }

@@ -3,9 +3,9 @@ import { recordHandler } from '../../../records/record-kind.ts'
 import type { ServerConfig } from '../../../settings.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
 import type { CertificatesDocument } from '../certificate-documents.ts'
-import { txtValueOf } from '../protocol/challenge-solver.ts'
+import { computeTxtValue } from '../protocol/challenge-solver.ts'
 import { CHALLENGE, challengeKey } from '../records.ts'
-import { delegationOf } from '../settings.ts'
+import { getDelegation } from '../settings.ts'
 import type { NameServer } from './name-server.ts'
 
 const KEY_PREFIX = challengeKey('dns-01', '')
@@ -31,8 +31,10 @@ export class DelegatedZones {
     const { config, limits, logger } = this.node
     const { bindAddr } = config.acme.dns
     if (bindAddr === undefined) return
-    const loaded = await import('./name-server.ts')
-    this.server = new loaded.NameServer((limit, address) => limits.note(limit, address))
+    const serverModule = await import('./name-server.ts')
+    this.server = new serverModule.NameServer((limit, address) =>
+      limits.recordExceeded(limit, address),
+    )
     const address = formatHostPort(await this.server.listen(bindAddr))
     logger.child('acme').info('name server started', { address })
   }
@@ -42,17 +44,17 @@ export class DelegatedZones {
     if (this.server === undefined) return
     this.isStarted = true
     for (const { key } of this.node.records.list(CHALLENGE)) this.update(key)
-    this.reload(this.primary.configuration.inForce)
+    this.reload(this.primary.configuration.effective)
   }
 
   reload(config: ServerConfig): void {
-    const delegation = delegationOf(config)
+    const delegation = getDelegation(config)
     if (this.isStarted && delegation !== undefined) this.server?.zones.delegate(delegation)
   }
 
   /** Lists the NS records that the operator must create, for the admin API. */
-  documents(): Pick<CertificatesDocument, 'delegations'> {
-    const delegation = delegationOf(this.primary.configuration.inForce)
+  listDelegations(): Pick<CertificatesDocument, 'delegations'> {
+    const delegation = getDelegation(this.primary.configuration.effective)
     if (delegation === undefined) return {}
     const { domains, nameServer } = delegation
     return { delegations: domains.map((domain) => ({ domain, name_server: nameServer })) }
@@ -67,6 +69,6 @@ export class DelegatedZones {
     const { zones } = this.server
     const value = this.node.records.get(CHALLENGE, key)?.value
     if (value === undefined) zones.withdraw(key)
-    else zones.present(key, value.name, txtValueOf(value))
+    else zones.present(key, value.name, computeTxtValue(value))
   }
 }

@@ -12,17 +12,17 @@ import { QueryLimits } from './query-limits.ts'
 
 export const CONNECTIONS_MAX = 256
 /** The maximum lifetime of a TCP connection, regardless of client activity (RFC 7766 §6.2.3). */
-export const CONNECTION_MS = 10_000
+export const CONNECTION_LIFETIME_MS = 10_000
 /** The maximum number of datagrams in the send queue. Further responses are dropped. */
-const UNSENT_MAX = 1_000
+const SEND_QUEUE_MAX = 1_000
 /** Bind attempts for port 0, where the port assigned for TCP may already be in use for UDP. */
-const ATTEMPTS_MAX = 5
+const BIND_ATTEMPTS_MAX = 5
 
 const PORT_NAME = 'acme.dns'
-const RESOLVER_REMEDY =
+const RESOLVER_HINT =
   'a local resolver, such as systemd-resolved or dnsmasq, may be using the port on loopback; ' +
-    'set acme.dns.bind_addr to the address on which this machine receives queries, such as ' +
-    '10.0.0.5:53'
+  'set acme.dns.bind_addr to the address on which this machine receives queries, such as ' +
+  '10.0.0.5:53'
 
 export type NameServerLimit = 'dns_queries' | 'dns_connections'
 
@@ -34,7 +34,7 @@ export type NameServerLimit = 'dns_queries' | 'dns_connections'
  */
 export class NameServer {
   readonly zones = new ChallengeZones()
-  private readonly exceeded: (limit: NameServerLimit, address: string) => void
+  private readonly onLimitExceeded: (limit: NameServerLimit, address: string) => void
   private readonly timers: Pick<Timers, 'after'>
   private readonly limits: QueryLimits
   private readonly server = createServer({ noDelay: true }, (socket) => this.accept(socket))
@@ -42,10 +42,13 @@ export class NameServer {
   /** Maps each connection to its client's IP prefix, oldest connection first. */
   private readonly connections = new Map<Socket, string>()
 
-  constructor(exceeded: NameServer['exceeded'], timers: NameServer['timers'] = SYSTEM_TIMERS) {
-    this.exceeded = exceeded
+  constructor(
+    onLimitExceeded: NameServer['onLimitExceeded'],
+    timers: NameServer['timers'] = SYSTEM_TIMERS,
+  ) {
+    this.onLimitExceeded = onLimitExceeded
     this.timers = timers
-    this.limits = new QueryLimits(this.zones, (address) => exceeded('dns_queries', address))
+    this.limits = new QueryLimits(this.zones, (address) => onLimitExceeded('dns_queries', address))
     // A failed accept (out of file descriptors, for example) affects only that connection.
     this.server.on('error', () => {})
   }
@@ -56,14 +59,16 @@ export class NameServer {
       const bound = await listen(this.server, address, PORT_NAME)
       const { address: host } = this.server.address() as AddressInfo
       // Bind IPv4 and IPv6 separately, since dual-stack behaviour depends on system settings.
-      for (const one of host === '::' ? ['0.0.0.0', host] : [host]) await this.bind(one, bound)
+      for (const bindHost of host === '::' ? ['0.0.0.0', host] : [host])
+        await this.bind(bindHost, bound)
       return bound
     } catch (error) {
       this.close()
       if (!(error instanceof ListenError) || errorCode(error.cause) !== 'EADDRINUSE') throw error
-      if (address.port === 0 && attempt < ATTEMPTS_MAX) return this.listen(address, attempt + 1)
+      if (address.port === 0 && attempt < BIND_ATTEMPTS_MAX)
+        return this.listen(address, attempt + 1)
       if (address.port !== 53) throw error
-      throw listenError(address, PORT_NAME, toError(error.cause), RESOLVER_REMEDY)
+      throw listenError(address, PORT_NAME, toError(error.cause), RESOLVER_HINT)
     }
   }
 
@@ -77,8 +82,8 @@ export class NameServer {
     const socket = createSocket(isIPv6(host) ? { type: 'udp6', ipv6Only: true } : { type: 'udp4' })
     this.datagramSockets.push(socket)
     socket.on('message', (bytes, from) => {
-      const response = this.limits.datagram(bytes, from, performance.now())
-      if (response === undefined || socket.getSendQueueCount() >= UNSENT_MAX) return
+      const response = this.limits.handleDatagram(bytes, from, performance.now())
+      if (response === undefined || socket.getSendQueueCount() >= SEND_QUEUE_MAX) return
       socket.send(response, from.port, from.address)
     })
     // A send error only loses the response to that client.
@@ -90,17 +95,17 @@ export class NameServer {
 
   private accept(socket: Socket): void {
     const address = peerAddress(socket)
-    if (this.connections.size >= CONNECTIONS_MAX) this.makeRoom()
+    if (this.connections.size >= CONNECTIONS_MAX) this.evictConnection()
     this.connections.set(socket, clientNetwork(address))
-    const cancel = this.timers.after(CONNECTION_MS, () => socket.destroy())
-    const read = this.limits.stream(address)
+    const cancel = this.timers.after(CONNECTION_LIFETIME_MS, () => socket.destroy())
+    const read = this.limits.createStreamReader(address)
     socket.on('error', () => {})
     socket.once('close', () => {
       cancel()
       this.connections.delete(socket)
     })
-    socket.on('data', (piece: Buffer) => {
-      const { bytes, isLast } = read(piece, performance.now())
+    socket.on('data', (chunk: Buffer) => {
+      const { bytes, isLast } = read(chunk, performance.now())
       if (bytes.length > 0) socket.write(bytes)
       if (isLast) socket.pause().end()
     })
@@ -110,15 +115,15 @@ export class NameServer {
    * Closes the oldest connection of the client with the most connections. Refusing the new
    * connection instead would let anyone lock the CA out by holding idle connections.
    */
-  private makeRoom(): void {
+  private evictConnection(): void {
     const counts = new Map<string, number>()
     for (const client of this.connections.values()) {
       counts.set(client, (counts.get(client) ?? 0) + 1)
     }
-    const most = Math.max(...counts.values())
+    const highestCount = Math.max(...counts.values())
     for (const [socket, client] of this.connections) {
-      if (counts.get(client) !== most) continue
-      this.exceeded('dns_connections', peerAddress(socket))
+      if (counts.get(client) !== highestCount) continue
+      this.onLimitExceeded('dns_connections', peerAddress(socket))
       this.connections.delete(socket)
       socket.destroy()
       return

@@ -13,18 +13,18 @@ test('QueryLimits: over the rate limits, UDP responses are truncated and then dr
   let exceeded = 0
   const limits = new QueryLimits(delegated(new ChallengeZones()), () => exceeded++)
   const sizes = Array.from({ length: QUERIES_PER_SECOND + 1 }, () => {
-    return limits.datagram(QUERY, FROM, 0)?.length
+    return limits.handleDatagram(QUERY, FROM, 0)?.length
   })
   expect(sizes.lastIndexOf(ANSWER.length)).toBe(ANSWERS_PER_SECOND - 1)
   expect(sizes.slice(-2)).toEqual([QUERY.length, undefined])
   expect(exceeded).toBe(sizes.length - ANSWERS_PER_SECOND)
-  expect(limits.stream('')(framed(QUERY), 0).bytes).toEqual(framed(ANSWER))
-  expect(limits.datagram(QUERY, FROM, 1_000)).toEqual(ANSWER)
+  expect(limits.createStreamReader('')(framed(QUERY), 0).bytes).toEqual(framed(ANSWER))
+  expect(limits.handleDatagram(QUERY, FROM, 1_000)).toEqual(ANSWER)
 })
 
 test.each([0, 19])('QueryLimits: a datagram from port %i gets no response', (port) => {
   const limits = new QueryLimits(delegated(new ChallengeZones()), () => {})
-  expect(limits.datagram(QUERY, { ...FROM, port }, 0)).toBeUndefined()
+  expect(limits.handleDatagram(QUERY, { ...FROM, port }, 0)).toBeUndefined()
 })
 
 test.each([
@@ -39,14 +39,14 @@ test.each([
   ['a greater length', framed(Buffer.alloc(MESSAGE_BYTES_MAX + 1)).subarray(0, 2), 0, true],
   ['a query and an empty message', Buffer.concat([framed(QUERY), Buffer.alloc(2)]), 1, true],
 ])('QueryLimits: handles a TCP connection with %s', (_, sent, answers, isLast) => {
-  const read = new QueryLimits(delegated(new ChallengeZones()), () => {}).stream('')
+  const read = new QueryLimits(delegated(new ChallengeZones()), () => {}).createStreamReader('')
   expect(read(sent, 0)).toEqual({ bytes: times(answers, framed(ANSWER)), isLast })
 })
 
 test('QueryLimits: closes connections that exceed the TCP rate limit', () => {
   const limits = new QueryLimits({ respond: () => ANSWER }, () => {})
   const ends = Array.from({ length: QUERIES_PER_SECOND + 1 }, () => {
-    return limits.stream('')(framed(QUERY), 0).isLast
+    return limits.createStreamReader('')(framed(QUERY), 0).isLast
   })
   expect(ends.indexOf(true)).toBe(QUERIES_PER_SECOND)
 })

@@ -1,7 +1,7 @@
 // Rate limits for the name server. Sans-I/O: it takes bytes and `nowMs`, and returns bytes.
 
 import { WindowCounter } from '../../../../std/window-counter.ts'
-import { words } from '../dns/dns-message.ts'
+import { writeUint16s } from '../dns/dns-message.ts'
 import { MESSAGE_BYTES_MAX, type ChallengeZones } from './challenge-zones.ts'
 
 /**
@@ -20,7 +20,7 @@ export const CONNECTION_QUERIES_MAX = 32
  * Source ports that get no response. Port 0 is not a valid destination, and the other services
  * (echo, chargen and so on) reply to anything, which would start a packet loop.
  */
-const UNANSWERED_PORTS: ReadonlySet<number> = new Set([0, 7, 13, 17, 19, 37])
+const IGNORED_SOURCE_PORTS: ReadonlySet<number> = new Set([0, 7, 13, 17, 19, 37])
 
 /** The bytes to write to a TCP connection, and whether to close it afterwards. */
 export interface StreamReply {
@@ -35,25 +35,25 @@ export interface StreamReply {
  */
 export class QueryLimits {
   private readonly zones: Pick<ChallengeZones, 'respond'>
-  private readonly exceeded: (address: string) => void
-  private readonly datagrams = new WindowCounter()
-  private readonly streamed = new WindowCounter()
+  private readonly onLimitExceeded: (address: string) => void
+  private readonly udpCounter = new WindowCounter()
+  private readonly tcpCounter = new WindowCounter()
 
   /** `onLimitExceeded` is called for each query over a rate limit. */
-  constructor(zones: QueryLimits['zones'], exceeded: QueryLimits['exceeded']) {
+  constructor(zones: QueryLimits['zones'], onLimitExceeded: QueryLimits['onLimitExceeded']) {
     this.zones = zones
-    this.exceeded = exceeded
+    this.onLimitExceeded = onLimitExceeded
   }
 
   /** Returns the response to a UDP query, or undefined if the query is dropped. */
-  datagram(
+  handleDatagram(
     bytes: Buffer,
     from: { readonly address: string; readonly port: number },
     nowMs: number,
   ): Buffer | undefined {
-    const count = this.datagrams.add(nowMs)
-    if (count > ANSWERS_PER_SECOND) this.exceeded(from.address)
-    if (count > QUERIES_PER_SECOND || UNANSWERED_PORTS.has(from.port)) return undefined
+    const count = this.udpCounter.add(nowMs)
+    if (count > ANSWERS_PER_SECOND) this.onLimitExceeded(from.address)
+    if (count > QUERIES_PER_SECOND || IGNORED_SOURCE_PORTS.has(from.port)) return undefined
     return this.zones.respond(bytes, count > ANSWERS_PER_SECOND ? 'truncated' : 'udp')
   }
 
@@ -61,23 +61,25 @@ export class QueryLimits {
    * Returns a reader for the length-prefixed messages of a new TCP connection (RFC 1035 §4.2.2).
    * The reader accepts chunks of any size, and must not be called again after it returns `isLast`.
    */
-  stream(address: string): (piece: Buffer, nowMs: number) => StreamReply {
-    let held = Buffer.of()
-    let queries = 0
-    return (piece, nowMs) => {
-      const written: Buffer[] = []
-      const reply = (isLast: boolean) => ({ bytes: Buffer.concat(written), isLast })
-      for (held = Buffer.concat([held, piece]); held.length >= 2;) {
-        const end = 2 + held.readUInt16BE(0)
+  createStreamReader(address: string): (chunk: Buffer, nowMs: number) => StreamReply {
+    let buffered = Buffer.of()
+    let queryCount = 0
+    return (chunk, nowMs) => {
+      const output: Buffer[] = []
+      const reply = (isLast: boolean) => ({ bytes: Buffer.concat(output), isLast })
+      for (buffered = Buffer.concat([buffered, chunk]); buffered.length >= 2;) {
+        const end = 2 + buffered.readUInt16BE(0)
         if (end > 2 + MESSAGE_BYTES_MAX) return reply(true)
-        if (held.length < end) break
-        const isAdmitted = this.streamed.add(nowMs) <= QUERIES_PER_SECOND
-        if (!isAdmitted) this.exceeded(address)
-        const response = isAdmitted ? this.zones.respond(held.subarray(2, end), 'tcp') : undefined
+        if (buffered.length < end) break
+        const isAllowed = this.tcpCounter.add(nowMs) <= QUERIES_PER_SECOND
+        if (!isAllowed) this.onLimitExceeded(address)
+        const response = isAllowed
+          ? this.zones.respond(buffered.subarray(2, end), 'tcp')
+          : undefined
         if (response === undefined) return reply(true)
-        written.push(words(response.length), response)
-        if (++queries === CONNECTION_QUERIES_MAX) return reply(true)
-        held = held.subarray(end)
+        output.push(writeUint16s(response.length), response)
+        if (++queryCount === CONNECTION_QUERIES_MAX) return reply(true)
+        buffered = buffered.subarray(end)
       }
       return reply(false)
     }

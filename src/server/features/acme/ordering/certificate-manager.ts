@@ -3,24 +3,29 @@ import { SYSTEM_TIMERS } from '../../../../net/loop/timers.ts'
 import { BoundedMap } from '../../../../std/bounded-map.ts'
 import { describeError } from '../../../../std/errors.ts'
 import { RepeatFilter } from '../../../../std/repeat-filter.ts'
-import { hashOf } from '../../../records/record.ts'
+import { sha256 } from '../../../records/record.ts'
 import type { ServerConfig } from '../../../settings.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
 import { DIRECTORY } from '../calls.ts'
 import { NAMES_MAX } from '../records.ts'
-import { Levers } from './levers.ts'
-import { NameOrders } from './name-orders.ts'
+import { CertificateAdmin } from './certificate-admin.ts'
+import { OrderRunner } from './order-runner.ts'
 import { OrderLease } from './order-lease.ts'
 import { OrderPlan, type PlannedName } from './order-plan.ts'
-import { dueMs, hasFailedOtherwise, latestRenewalMs, waitsByItself } from './schedule.ts'
-import { challengesOf, nameSources } from './wanted-names.ts'
+import {
+  getOrderDueMs,
+  hasFailedWithOtherSettings,
+  latestRenewalMs,
+  isBackingOff,
+} from './schedule.ts'
+import { getChallengeTypes, createNameSources } from './wanted-names.ts'
 
 const TICK_MS = 250
 /**
  * The delay until the next plan, as a multiple of the time the last one took to compute. This caps
  * planning at 2 % of the time.
  */
-const PLAN_SPACING = 50
+const PLAN_DELAY_FACTOR = 50
 /** The maximum number of concurrent jobs per lane. */
 const JOBS_MAX = 4
 /**
@@ -29,7 +34,7 @@ const JOBS_MAX = 4
  */
 const BACKOFF_MS = 10_000
 /** Identical warnings are logged at most once per interval. */
-const REPEAT_MS = 3_600_000
+const WARNING_INTERVAL_MS = 3_600_000
 
 /**
  * A class of jobs with its own concurrency limit, so that a flood of new endpoints never delays a
@@ -46,7 +51,7 @@ interface Job {
  * Orders and renews the cluster's certificates. It runs on every node with `tls.acme`. Each node
  * computes the plan independently, and the node that acquires the lease runs the jobs that are due.
  *
- *     settings, endpoints, records ─▶ OrderPlan ─▶ OrderLease ─▶ NameOrders ─▶ records
+ *     settings, endpoints, records ─▶ OrderPlan ─▶ OrderLease ─▶ OrderRunner ─▶ records
  *
  * The manager holds no state that another node would need: the state of each order is in the
  * records. When the node stops or loses the lease, its jobs are aborted and the next lease holder
@@ -54,12 +59,12 @@ interface Job {
  * certificates stay in use.
  */
 export class CertificateManager {
-  readonly levers: Levers
+  readonly adminActions: CertificateAdmin
   private readonly node: NodeServices
   private readonly primary: PrimaryServices
   private readonly logger: Logger
   private readonly lease: OrderLease
-  private readonly orders: NameOrders
+  private readonly orders: OrderRunner
   /** Maps each name with a running job to the job's lane. */
   private readonly running = new Map<string, Lane>()
   /** The names that are currently backing off for BACKOFF_MS. */
@@ -68,8 +73,8 @@ export class CertificateManager {
    * Maps each name to the settings hash of this node's last attempt. Changed settings skip the
    * backoff only once, so that nodes with different settings do not retry in turns forever.
    */
-  private readonly tried = new BoundedMap<string, string>(NAMES_MAX)
-  private readonly repeats = new RepeatFilter(REPEAT_MS, 1_000)
+  private readonly lastSettingsHashes = new BoundedMap<string, string>(NAMES_MAX)
+  private readonly warningFilter = new RepeatFilter(WARNING_INTERVAL_MS, 1_000)
   private lastPlan: OrderPlan | undefined
   private nextPlanMs = 0
   private isStopped = false
@@ -79,13 +84,16 @@ export class CertificateManager {
     this.primary = primary
     this.logger = node.logger.child('acme')
     this.lease = new OrderLease(node.records, node.nodeId, SYSTEM_TIMERS)
-    this.orders = new NameOrders(node, this.logger)
+    this.orders = new OrderRunner(node, this.logger)
     const { orders, logger } = this
-    this.levers = new Levers({ ...node, orders, logger, plan: () => this.plan() })
+    this.adminActions = new CertificateAdmin({ ...node, orders, logger, plan: () => this.plan() })
   }
 
   plan(): OrderPlan {
-    return new OrderPlan(nameSources(this.node, this.primary.configuration.inForce), Date.now())
+    return new OrderPlan(
+      createNameSources(this.node, this.primary.configuration.effective),
+      Date.now(),
+    )
   }
 
   async run(): Promise<void> {
@@ -110,11 +118,11 @@ export class CertificateManager {
     if (this.node.table.localNode.proxyAddress === '') return undefined
     if (this.running.size > 0) await this.lease.hold()
     if (performance.now() < this.nextPlanMs) return undefined
-    const jobs = this.dueJobs().filter((job) => this.isSafe(job))
+    const jobs = this.findDueJobs().filter((job) => this.isSafeToRun(job))
     if (jobs.length === 0) return this.running.size === 0 ? this.lease.release() : undefined
     if (!this.lease.isHeld && (await this.isSuperseded())) return undefined
     const signal = await this.lease.hold()
-    for (const job of jobs) if (signal !== undefined && !this.isStopped) this.begin(job, signal)
+    for (const job of jobs) if (signal !== undefined && !this.isStopped) this.startJob(job, signal)
     return undefined
   }
 
@@ -123,49 +131,55 @@ export class CertificateManager {
    * order certificates that already exist. It still renews a certificate in the last sixth of its
    * lifetime, because the other nodes may never come back.
    */
-  private isSafe({ planned: { isRenewal, certificate } }: Job): boolean {
+  private isSafeToRun({ planned: { isRenewal, certificate } }: Job): boolean {
     if (!this.primary.isUnsynced() && !this.primary.isIsolated()) return true
     if (isRenewal && certificate && latestRenewalMs(certificate) <= Date.now()) return true
     this.warn('certificate orders are paused until the other nodes are reachable and synced', {})
     return false
   }
 
-  private dueJobs(): Job[] {
-    const [before, beganMs] = [this.lastPlan, performance.now()]
+  private findDueJobs(): Job[] {
+    const [previousPlan, startedMs] = [this.lastPlan, performance.now()]
     const plan = this.plan()
     this.lastPlan = plan
-    this.nextPlanMs = beganMs + PLAN_SPACING * (performance.now() - beganMs)
+    this.nextPlanMs = startedMs + PLAN_DELAY_FACTOR * (performance.now() - startedMs)
     this.logUnordered(plan)
     const nowMs = Date.now()
     let settings: string | undefined
     const hasNewSettings = (planned: PlannedName): boolean => {
-      if (!waitsByItself(planned)) return false
-      settings ??= settingsHash(this.primary.configuration.inForce)
-      return hasFailedOtherwise(planned, settings) && this.tried.get(planned.name) !== settings
+      if (!isBackingOff(planned)) return false
+      settings ??= hashSettings(this.primary.configuration.effective)
+      return (
+        hasFailedWithOtherSettings(planned, settings) &&
+        this.lastSettingsHashes.get(planned.name) !== settings
+      )
     }
     return [...plan.names.values()].flatMap((planned) => {
       const { name, deferral } = planned
       // A name must appear in two consecutive plans. Gossip may announce an endpoint shortly before
       // announcing that it uses TLS passthrough and needs no certificate.
-      if (before?.names.has(name) !== true || deferral !== undefined) return []
-      const lane = laneOf(planned, nowMs, hasNewSettings(planned))
+      if (previousPlan?.names.has(name) !== true || deferral !== undefined) return []
+      const lane = findDueLane(planned, nowMs, hasNewSettings(planned))
       return lane && !this.running.has(name) && !this.backingOff.has(name) ? { planned, lane } : []
     })
   }
 
   /** Starts a job unless its lane is full. A skipped job is picked up again by the next plan. */
-  private begin({ planned, lane }: Job, signal: AbortSignal): void {
+  private startJob({ planned, lane }: Job, signal: AbortSignal): void {
     const { name } = planned
     if ([...this.running.values()].filter((other) => other === lane).length >= JOBS_MAX) return
     this.running.set(name, lane)
     const { orders } = this
-    const config = this.primary.configuration.inForce
-    const terms = { allowed: challengesOf(config, name), settings: settingsHash(config) }
-    if (lane !== 'renewal-info') this.tried.set(name, terms.settings)
+    const config = this.primary.configuration.effective
+    const options = {
+      challengeTypes: getChallengeTypes(config, name),
+      settings: hashSettings(config),
+    }
+    if (lane !== 'renewal-info') this.lastSettingsHashes.set(name, options.settings)
     void (
       lane === 'renewal-info'
-        ? orders.askRenewalInfo(planned, signal)
-        : orders.order(planned, terms, signal)
+        ? orders.refreshRenewalInfo(planned, signal)
+        : orders.order(planned, options, signal)
     )
       .catch((error: unknown) => {
         if (signal.aborted) return
@@ -198,37 +212,41 @@ export class CertificateManager {
   }
 
   /** Logs warnings for names that need a certificate but cannot be ordered now. */
-  private logUnordered({ names, unserved }: OrderPlan): void {
-    const [host] = unserved
+  private logUnordered({ names, ineligibleWildcards }: OrderPlan): void {
+    const [host] = ineligibleWildcards
     if (host !== undefined) {
       this.warn('a wildcard host gets a certificate only with acme.dns', { host })
     }
     for (const { name, deferral } of names.values()) {
-      if (deferral === undefined || !this.repeats.isNew(deferral.reason, performance.now()))
+      if (deferral === undefined || !this.warningFilter.isNew(deferral.reason, performance.now()))
         continue
       this.logger.warn('certificate deferred', { name, reason: deferral.reason })
     }
   }
 
-  private warn(text: string, about: Readonly<Record<string, string>>): void {
-    const isNew = this.repeats.isNew(text + (about['reason'] ?? ''), performance.now())
-    if (isNew) this.logger.warn(text, about)
+  private warn(message: string, logFields: Readonly<Record<string, string>>): void {
+    const isNew = this.warningFilter.isNew(message + (logFields['reason'] ?? ''), performance.now())
+    if (isNew) this.logger.warn(message, logFields)
   }
 }
 
 /** Returns the lane of the job that is due for a name, or undefined if none is due. */
-function laneOf(planned: PlannedName, nowMs: number, hasNewSettings: boolean): Lane | undefined {
+function findDueLane(
+  planned: PlannedName,
+  nowMs: number,
+  hasNewSettings: boolean,
+): Lane | undefined {
   const { isRenewal, source, progress } = planned
-  if (hasNewSettings || dueMs(planned) <= nowMs)
+  if (hasNewSettings || getOrderDueMs(planned) <= nowMs)
     return isRenewal || source === 'settings' ? 'renewals' : 'new'
-  const mayAsk = isRenewal && progress?.retryMs === undefined
-  return mayAsk && (progress?.askMs ?? 0) <= nowMs ? 'renewal-info' : undefined
+  const canPollAri = isRenewal && progress?.retryMs === undefined
+  return canPollAri && (progress?.askMs ?? 0) <= nowMs ? 'renewal-info' : undefined
 }
 
 /** Hashes the settings that affect orders, excluding node-specific addresses. */
-function settingsHash({ acme, proxy }: ServerConfig): string {
+function hashSettings({ acme, proxy }: ServerConfig): string {
   const dns = { ...acme.dns, bindAddr: acme.dns.bindAddr?.port }
   const secrets = [acme.externalAccount.hmacKey.reveal(), dns.rfc2136.keySecret.reveal()]
   const ports = [proxy.bindAddr.port, proxy.redirectAddr?.port, proxy.proxyProtocol]
-  return hashOf(JSON.stringify([{ ...acme, dns }, secrets, ports])).toString('hex')
+  return sha256(JSON.stringify([{ ...acme, dns }, secrets, ports])).toString('hex')
 }

@@ -1,12 +1,12 @@
 import type { Timers } from '../../../../net/loop/timers.ts'
 import type { RecordStore } from '../../../records/record-store.ts'
 
-const LEASE = 'acme'
+const LEASE_NAME = 'acme'
 
 /** The lease TTL. After a crash, ordering pauses for up to this long. */
-export const LEASE_MS = 10_000
+export const LEASE_TTL_MS = 10_000
 /** The minimum interval between lease requests. `hold` returns the last result in between. */
-const RENEW_MS = 2_000
+const RENEW_INTERVAL_MS = 2_000
 /** The holder steps down this long before the lease expires, in case its timer fires late. */
 const MARGIN_MS = 1_000
 
@@ -29,8 +29,8 @@ export class OrderLease {
   private readonly records: Pick<RecordStore, 'lease'>
   private readonly nodeId: string
   private readonly timers: Timers
-  private term: { readonly ending: AbortController; cancel: () => void } | undefined
-  private askedMs = -Infinity
+  private term: { readonly controller: AbortController; cancel: () => void } | undefined
+  private lastRequestMs = -Infinity
 
   constructor(records: Pick<RecordStore, 'lease'>, nodeId: string, timers: Timers) {
     this.records = records
@@ -50,29 +50,31 @@ export class OrderLease {
   async hold(): Promise<AbortSignal | undefined> {
     const { records, nodeId, timers } = this
     const nowMs = timers.nowMs()
-    if (nowMs < this.askedMs + RENEW_MS) return this.term?.ending.signal
-    this.askedMs = nowMs
-    if (!(await records.lease(LEASE, nodeId, LEASE_MS))) {
-      this.end()
+    if (nowMs < this.lastRequestMs + RENEW_INTERVAL_MS) return this.term?.controller.signal
+    this.lastRequestMs = nowMs
+    if (!(await records.lease(LEASE_NAME, nodeId, LEASE_TTL_MS))) {
+      this.endTerm()
       return undefined
     }
     this.term?.cancel()
-    const cancel = timers.after(nowMs + LEASE_MS - MARGIN_MS - timers.nowMs(), () => this.end())
-    this.term = { ending: this.term?.ending ?? new AbortController(), cancel }
-    return this.term.ending.signal
+    const cancel = timers.after(nowMs + LEASE_TTL_MS - MARGIN_MS - timers.nowMs(), () =>
+      this.endTerm(),
+    )
+    this.term = { controller: this.term?.controller ?? new AbortController(), cancel }
+    return this.term.controller.signal
   }
 
   /** Ends the term and releases the lease. If the write fails, the lease is left to expire. */
   async release(): Promise<void> {
     if (!this.isHeld) return
-    this.end()
-    this.askedMs = -Infinity
-    await this.records.lease(LEASE, this.nodeId, 0).catch(() => false)
+    this.endTerm()
+    this.lastRequestMs = -Infinity
+    await this.records.lease(LEASE_NAME, this.nodeId, 0).catch(() => false)
   }
 
-  private end(): void {
+  private endTerm(): void {
     this.term?.cancel()
-    this.term?.ending.abort()
+    this.term?.controller.abort()
     this.term = undefined
   }
 }

@@ -5,12 +5,12 @@ import { endpointKey, hostKey, tcpKey, tlsKey } from '../../../../cluster/node.t
 import { loadConfig } from '../../../../config/read/load-config.ts'
 import { DAY_MS } from '../../../../std/duration.ts'
 import { serverConfig } from '../../../settings.ts'
-import { routeKeyOf } from '../../../tenants/route-key.ts'
+import { toRouteKey } from '../../../tenants/route-key.ts'
 import { TenantDirectory } from '../../../tenants/tenant-directory.ts'
 import { CERTIFICATE, PROGRESS } from '../records.ts'
 import { canPublishTxt } from '../settings.ts'
 import { OrderPlan } from './order-plan.ts'
-import { dueMs, statusOf, WEEK_MS } from './schedule.ts'
+import { getOrderDueMs, computeStatus, WEEK_MS } from './schedule.ts'
 import { FAILING_NAMES_MAX, registeredDomain } from './weekly-budget.ts'
 
 const directory = 'https://localhost/dir'
@@ -26,7 +26,7 @@ function load(argv, yaml = '') {
   return loadConfig(serverConfig, { argv, file: settingsFile(yaml) })
 }
 
-const keyOf = (name) => (name.includes('/') ? routeKeyOf(...name.split('/')) : name)
+const keyOf = (name) => (name.includes('/') ? toRouteKey(...name.split('/')) : name)
 const progress = (facts = {}) => ({
   directory,
   replacesMs: 0,
@@ -40,10 +40,10 @@ const lasting = (days) => ({ directory, notBeforeMs: NOW_MS, notAfterMs: NOW_MS 
 function planOf({ flags = [], yaml, online = [], keys = {}, tenants = [], files = [], ...more }) {
   const { certificates = {}, progresses = {}, allowsWildcards = false, elsewhere = {} } = more
   const table = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
-  for (const name of online) table.upserted('n1', endpointKey(keyOf(name)), '1', 0)
-  for (const [key, value] of Object.entries(keys)) table.upserted('n1', key, value, 0)
-  table.joined('n2', '', 0)
-  for (const [key, value] of Object.entries(elsewhere)) table.upserted('n2', key, value, 0)
+  for (const name of online) table.upsertKey('n1', endpointKey(keyOf(name)), '1', 0)
+  for (const [key, value] of Object.entries(keys)) table.upsertKey('n1', key, value, 0)
+  table.addNode('n2', '', 0)
+  for (const [key, value] of Object.entries(elsewhere)) table.upsertKey('n2', key, value, 0)
   const held = new Map([
     [CERTIFICATE, certificates],
     [PROGRESS, progresses],
@@ -62,7 +62,7 @@ function planOf({ flags = [], yaml, online = [], keys = {}, tenants = [], files 
 const plan = (scene) =>
   Object.fromEntries(
     planOf(scene)
-      .documents()
+      .toDocuments()
       .map(({ name, state }) => [name, state]),
   )
 
@@ -117,13 +117,16 @@ test.each([
   ['waits for a day', { failures: 1, retryMs: NOW_MS + DAY_MS }, undefined, ['shop.piko.test']],
   ['fails with 16 days left', { failures: 9 }, aged(74), []],
   ['fails with 15 days left', { failures: 9 }, aged(75), ['shop.piko.test']],
-])('OrderPlan: decides whether to fall back to per-name certificates when the wildcard %s', (_, facts, certificate, single) => {
-  const certificates = certificate && { '*.piko.test': certificate }
-  const replacesMs = certificate?.notAfterMs ?? 0
-  const progresses = { '*.piko.test': progress({ ...facts, replacesMs }) }
-  const scene = { online: ['shop'], allowsWildcards: true, certificates, progresses }
-  expect(names(scene)).toEqual(['*.piko.test', ...single])
-})
+])(
+  'OrderPlan: decides whether to fall back to per-name certificates when the wildcard %s',
+  (_, facts, certificate, single) => {
+    const certificates = certificate && { '*.piko.test': certificate }
+    const replacesMs = certificate?.notAfterMs ?? 0
+    const progresses = { '*.piko.test': progress({ ...facts, replacesMs }) }
+    const scene = { online: ['shop'], allowsWildcards: true, certificates, progresses }
+    expect(names(scene)).toEqual(['*.piko.test', ...single])
+  },
+)
 
 test('OrderPlan: shows ineligible names, but alerts only on those that once had a certificate', () => {
   const scene = {
@@ -174,10 +177,10 @@ test('OrderPlan: lists exactly the certificates that clients need, including exp
     },
   }).listed()
   expect(listed).toMatchObject([
-    { automatic: { name: 'fine.piko.test', isUnderWay: true } },
-    { automatic: { isUnderWay: false, error: 'down' }, validity: { expiresMs: NOW_MS - 1 } },
-    { automatic: { isUnderWay: true }, validity: undefined },
-    { automatic: { isUnderWay: false }, validity: undefined },
+    { automatic: { name: 'fine.piko.test', isOrderPending: true } },
+    { automatic: { isOrderPending: false, error: 'down' }, validity: { expiresMs: NOW_MS - 1 } },
+    { automatic: { isOrderPending: true }, validity: undefined },
+    { automatic: { isOrderPending: false }, validity: undefined },
   ])
 })
 
@@ -248,11 +251,11 @@ test.each([
 ])('getOrderDueMs: a certificate is renewed %s', (_, facts, days) => {
   const certificate = lasting(90)
   const saved = progress({ replacesMs: certificate.notAfterMs, ...facts })
-  expect(dueMs(statusOf(directory, certificate, saved))).toBe(NOW_MS + days * DAY_MS)
+  expect(getOrderDueMs(computeStatus(directory, certificate, saved))).toBe(NOW_MS + days * DAY_MS)
 })
 
 test('getOrderDueMs: a certificate valid for less than 10 days is renewed at half its lifetime', () => {
-  expect(dueMs(statusOf(directory, lasting(6), undefined))).toBe(NOW_MS + 3 * DAY_MS)
+  expect(getOrderDueMs(computeStatus(directory, lasting(6), undefined))).toBe(NOW_MS + 3 * DAY_MS)
 })
 
 test.each([

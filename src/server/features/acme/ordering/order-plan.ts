@@ -1,12 +1,12 @@
-import { domainsOf } from '../../../../auth/settings.ts'
-import { timeText } from '../../../admin/api/schema.ts'
+import { getTenantDomains } from '../../../../auth/settings.ts'
+import { formatTimestamp } from '../../../admin/api/schema.ts'
 import type { ListedCertificate, Validity } from '../../../certificates/certificate-list.ts'
 import type { CertificateDocument, CertificateState } from '../certificate-documents.ts'
 import { CERTIFICATE, PROGRESS } from '../records.ts'
-import { dueMs, type NameStatus } from './schedule.ts'
+import { getOrderDueMs, type NameStatus } from './schedule.ts'
 import {
   isWildcard,
-  storedStatus,
+  readStatus,
   WantedNames,
   type NameSources,
   type PortName,
@@ -16,7 +16,7 @@ import { registeredDomain, WeeklyBudget, type Deferral } from './weekly-budget.t
 /**
  * How many failures of a name's first order go unreported, so that every challenge type gets tried.
  */
-const FIRST_FAILURES_MAX = 2
+const FIRST_ORDER_FAILURES_MAX = 2
 
 const REMEDY = 'fix the cause, which piko status certificates shows for each name'
 
@@ -34,7 +34,7 @@ export class OrderPlan {
   /** Names from the configuration come first. */
   readonly names = new Map<string, PlannedName>()
   /** The wildcard hosts for which no certificate can be ordered. */
-  readonly unserved: readonly string[]
+  readonly ineligibleWildcards: readonly string[]
   private readonly ineligible: WantedNames['ineligible']
   private readonly sources: NameSources
   private readonly nowMs: number
@@ -44,44 +44,45 @@ export class OrderPlan {
     this.nowMs = nowMs
     const { names, ineligible } = new WantedNames(sources, nowMs).addOnline()
     this.ineligible = ineligible
-    this.unserved = [...ineligible.keys()].filter(isWildcard)
-    for (const [name, wanted] of names) this.names.set(name, { ...wanted, ...this.status(name) })
-    const fresh = [...this.names.values()].filter(
-      (one) => !one.isRenewal && !one.progress && one.requestId === undefined,
+    this.ineligibleWildcards = [...ineligible.keys()].filter(isWildcard)
+    for (const [name, wanted] of names) this.names.set(name, { ...wanted, ...this.getStatus(name) })
+    const newNames = [...this.names.values()].filter(
+      (entry) => !entry.isRenewal && !entry.progress && entry.requestId === undefined,
     )
-    if (fresh.length === 0) return
+    if (newNames.length === 0) return
     const budget = this.budget()
-    for (const one of fresh) this.names.set(one.name, { ...one, deferral: budget.admit(one) })
+    for (const entry of newNames)
+      this.names.set(entry.name, { ...entry, deferral: budget.admit(entry) })
   }
 
   /** Builds the admin API's list: the wanted names, plus certificates that are no longer needed. */
-  documents(): CertificateDocument[] {
-    const left = this.sources.records
+  toDocuments(): CertificateDocument[] {
+    const unneeded = this.sources.records
       .list(CERTIFICATE)
       .filter(({ key }) => !this.names.has(key) && !this.ineligible.has(key))
     return [
       ...Array.from(this.names.values(), (planned) => {
         const { name, source, progress, deferral, revokedMs } = planned
-        const nextMs = deferral ? deferral.untilMs : Math.max(this.nowMs, dueMs(planned))
+        const nextMs = deferral ? deferral.retryAtMs : Math.max(this.nowMs, getOrderDueMs(planned))
         return {
           name,
-          state: stateOf(planned),
+          state: getState(planned),
           source,
-          ...timesOf(validityOf(planned)),
-          revoked: revokedMs === undefined ? undefined : timeText(revokedMs),
-          next_attempt: nextMs === undefined ? undefined : timeText(nextMs),
+          ...formatValidity(getValidity(planned)),
+          revoked: revokedMs === undefined ? undefined : formatTimestamp(revokedMs),
+          next_attempt: nextMs === undefined ? undefined : formatTimestamp(nextMs),
           explanation_url: progress?.explanationUrl,
           failures: progress?.failures ?? 0,
           last_error: deferral?.reason ?? progress?.error,
         }
       }),
       ...Array.from(this.ineligible.values(), ({ name, source, reason }) => {
-        const facts = { state: 'ineligible', failures: 0, last_error: reason } as const
-        return { name, source, ...facts, ...timesOf(validityOf(this.status(name))) }
+        const fields = { state: 'ineligible', failures: 0, last_error: reason } as const
+        return { name, source, ...fields, ...formatValidity(getValidity(this.getStatus(name))) }
       }),
-      ...Array.from(left, ({ key: name }) => {
-        const facts = { state: 'valid', source: 'endpoint', failures: 0 } as const
-        return { name, ...facts, ...timesOf(validityOf(this.status(name))) }
+      ...Array.from(unneeded, ({ key: name }) => {
+        const fields = { state: 'valid', source: 'endpoint', failures: 0 } as const
+        return { name, ...fields, ...formatValidity(getValidity(this.getStatus(name))) }
       }),
     ].sort((a, b) => (a.name < b.name ? -1 : 1))
   }
@@ -92,66 +93,74 @@ export class OrderPlan {
    * its choice of name.
    */
   listed(): ListedCertificate[] {
-    const planned = Array.from(this.names.values(), (one) => {
-      const { progress, deferral, revokedMs } = one
-      const validity = revokedMs ? { expiresMs: revokedMs, isRevoked: true } : validityOf(one)
-      const failuresMax = validity === undefined ? FIRST_FAILURES_MAX : 0
-      const isUnderWay = deferral === undefined && (progress?.failures ?? 0) <= failuresMax
-      return listedOf(one, validity, { isUnderWay, error: deferral?.reason ?? progress?.error })
+    const planned = Array.from(this.names.values(), (entry) => {
+      const { progress, deferral, revokedMs } = entry
+      const validity = revokedMs ? { expiresMs: revokedMs, isRevoked: true } : getValidity(entry)
+      const failuresMax = validity === undefined ? FIRST_ORDER_FAILURES_MAX : 0
+      const isOrderPending = deferral === undefined && (progress?.failures ?? 0) <= failuresMax
+      return toListedCertificate(entry, validity, {
+        isOrderPending,
+        error: deferral?.reason ?? progress?.error,
+      })
     })
-    const lost = [...this.ineligible.values()].flatMap((one) => {
-      const validity = validityOf(this.status(one.name))
-      return validity ? listedOf(one, validity, { isUnderWay: false, error: one.reason }) : []
+    const ineligibleEntries = [...this.ineligible.values()].flatMap((entry) => {
+      const validity = getValidity(this.getStatus(entry.name))
+      return validity
+        ? toListedCertificate(entry, validity, { isOrderPending: false, error: entry.reason })
+        : []
     })
-    return [...planned, ...lost]
+    return [...planned, ...ineligibleEntries]
   }
 
-  private status(name: string): NameStatus {
-    return storedStatus(this.sources, name)
+  private getStatus(name: string): NameStatus {
+    return readStatus(this.sources, name)
   }
 
   private budget(): WeeklyBudget {
-    const budget = recordedBudget(this.sources, this.nowMs)
-    for (const one of this.names.values()) {
-      const isFailing = one.source === 'endpoint' && !one.isRenewal && stateOf(one) === 'failing'
-      if (isFailing) budget.countFailing(one.tenantId)
+    const budget = loadBudget(this.sources, this.nowMs)
+    for (const entry of this.names.values()) {
+      const isFailing =
+        entry.source === 'endpoint' && !entry.isRenewal && getState(entry) === 'failing'
+      if (isFailing) budget.countFailing(entry.tenantId)
     }
     return budget
   }
 }
 
 /** Builds the weekly budget from the names that are already charged to it in the records. */
-export function recordedBudget(sources: NameSources, nowMs: number): WeeklyBudget {
+export function loadBudget(sources: NameSources, nowMs: number): WeeklyBudget {
   const { config, records, tenants } = sources
-  const all = records.list(PROGRESS)
+  const progressRecords = records.list(PROGRESS)
   const budget = new WeeklyBudget({
     perDomain: config.acme.weeklyBudget,
-    isShared: sharedDomains(tenants.all(), config.proxy.publicUrl),
-    nameCount: all.length,
+    isShared: createSharedDomainCheck(tenants.all(), config.proxy.publicUrl),
+    nameCount: progressRecords.length,
     nowMs,
   })
-  for (const { key, value } of all) {
+  for (const { key, value } of progressRecords) {
     if (value.directory === config.acme.directory) budget.count(key, value)
   }
   return budget
 }
 
 /** Returns a predicate for whether several tenants have names under a registered domain. */
-function sharedDomains(
+function createSharedDomainCheck(
   tenants: ReturnType<NameSources['tenants']['all']>,
   publicUrl: string,
 ): (domain: string) => boolean {
   const publicHosts = publicUrl === '' ? [] : [new URL(publicUrl).hostname]
-  const users = new Map<string, number>()
-  for (const own of tenants.map(domainsOf)) {
-    for (const domain of new Set((own.length > 0 ? own : publicHosts).map(registeredDomain))) {
-      users.set(domain, (users.get(domain) ?? 0) + 1)
+  const tenantCounts = new Map<string, number>()
+  for (const tenantDomains of tenants.map(getTenantDomains)) {
+    for (const domain of new Set(
+      (tenantDomains.length > 0 ? tenantDomains : publicHosts).map(registeredDomain),
+    )) {
+      tenantCounts.set(domain, (tenantCounts.get(domain) ?? 0) + 1)
     }
   }
-  return (domain) => (users.get(domain) ?? 0) > 1
+  return (domain) => (tenantCounts.get(domain) ?? 0) > 1
 }
 
-function stateOf({ isRenewal, progress, deferral, revokedMs }: PlannedName): CertificateState {
+function getState({ isRenewal, progress, deferral, revokedMs }: PlannedName): CertificateState {
   if (deferral !== undefined) return 'deferred'
   if ((progress?.failures ?? 0) > 0) return 'failing'
   return isRenewal && revokedMs === undefined ? 'valid' : 'pending'
@@ -161,24 +170,26 @@ function stateOf({ isRenewal, progress, deferral, revokedMs }: PlannedName): Cer
  * Returns the certificate's validity period. A certificate record expires with the certificate, but
  * the renewal's progress record still has the expiry time.
  */
-function validityOf({ certificate, progress }: NameStatus): Validity | undefined {
+function getValidity({ certificate, progress }: NameStatus): Validity | undefined {
   if (certificate) return { startsMs: certificate.notBeforeMs, expiresMs: certificate.notAfterMs }
   return progress && progress.replacesMs > 0 ? { expiresMs: progress.replacesMs } : undefined
 }
 
-function timesOf(validity: Validity | undefined): Pick<CertificateDocument, 'issued' | 'expires'> {
+function formatValidity(
+  validity: Validity | undefined,
+): Pick<CertificateDocument, 'issued' | 'expires'> {
   if (validity === undefined) return {}
   const { startsMs, expiresMs } = validity
   return {
-    ...(startsMs !== undefined && { issued: timeText(startsMs) }),
-    expires: timeText(expiresMs),
+    ...(startsMs !== undefined && { issued: formatTimestamp(startsMs) }),
+    expires: formatTimestamp(expiresMs),
   }
 }
 
-function listedOf(
+function toListedCertificate(
   { port, name, source, tenantId }: PortName,
   validity: Validity | undefined,
-  order: { readonly isUnderWay: boolean; readonly error: string | undefined },
+  order: { readonly isOrderPending: boolean; readonly error: string | undefined },
 ): ListedCertificate {
   const automatic = {
     source: 'acme',

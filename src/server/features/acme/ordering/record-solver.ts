@@ -8,14 +8,14 @@ import { CHALLENGE, challengeKey } from '../records.ts'
 import type { ChallengeType } from '../settings.ts'
 
 /** The TTL of a challenge record that is never cleaned up. Longer than any validation. */
-const KEPT_MS = 600_000
+const CHALLENGE_TTL_MS = 600_000
 /**
  * How long to wait for all nodes to confirm. Includes the time gossip needs to detect a dead node.
  */
 const CONFIRM_TIMEOUT_MS = 20_000
-const CHECK_MS = 200
+const POLL_INTERVAL_MS = 200
 
-type Services = Pick<NodeServices, 'records' | 'calls' | 'table'>
+type SolverServices = Pick<NodeServices, 'records' | 'calls' | 'table'>
 
 /**
  * Publishes challenge responses as replicated records, which the ports and the name server then
@@ -28,22 +28,22 @@ type Services = Pick<NodeServices, 'records' | 'calls' | 'table'>
  */
 export class RecordSolver implements ChallengeSolver {
   readonly type: ChallengeType
-  private readonly node: Services
+  private readonly node: SolverServices
 
-  constructor(type: RecordSolver['type'], node: Services) {
+  constructor(type: RecordSolver['type'], node: SolverServices) {
     this.type = type
     this.node = node
   }
 
   /** Resolves when every reachable node has confirmed that all its processes have the record. */
   async present(challenge: Challenge, signal: AbortSignal): Promise<void> {
-    await this.write(challenge, Date.now() + KEPT_MS)
-    const untilMs = performance.now() + CONFIRM_TIMEOUT_MS
+    await this.write(challenge, Date.now() + CHALLENGE_TTL_MS)
+    const deadlineMs = performance.now() + CONFIRM_TIMEOUT_MS
     for (;;) {
-      const [problem] = await this.unconfirmed(challenge)
+      const [problem] = await this.findUnconfirmedNodes(challenge)
       if (problem === undefined) return
-      if (performance.now() > untilMs) throw new Error(problem)
-      await pause(CHECK_MS, undefined, { signal, ref: false })
+      if (performance.now() > deadlineMs) throw new Error(problem)
+      await pause(POLL_INTERVAL_MS, undefined, { signal, ref: false })
     }
   }
 
@@ -55,18 +55,25 @@ export class RecordSolver implements ChallengeSolver {
     await this.write(challenge, Date.now())
   }
 
-  private async write(challenge: Challenge, endMs: number): Promise<void> {
+  private async write(challenge: Challenge, expiresAtMs: number): Promise<void> {
     const { name, keyAuthorization } = challenge
-    await this.node.records.put(CHALLENGE, this.keyOf(challenge), { name, keyAuthorization }, endMs)
+    await this.node.records.put(
+      CHALLENGE,
+      this.getRecordKey(challenge),
+      { name, keyAuthorization },
+      expiresAtMs,
+    )
   }
 
   /** Returns an error message for each reachable node that has not confirmed the record. */
-  private async unconfirmed(challenge: Challenge): Promise<string[]> {
+  private async findUnconfirmedNodes(challenge: Challenge): Promise<string[]> {
     const { calls, table } = this.node
-    const body = { key: this.keyOf(challenge), keyAuthorization: challenge.keyAuthorization }
+    const body = { key: this.getRecordKey(challenge), keyAuthorization: challenge.keyAuthorization }
     const problems = reachableIds(table).map(async (id) => {
       try {
-        return (await calls.call(id, HAS_CHALLENGE, body)) ? [] : [`the node ${id} has not received the challenge`]
+        return (await calls.call(id, HAS_CHALLENGE, body))
+          ? []
+          : [`the node ${id} has not received the challenge`]
       } catch (error) {
         return [`the node ${id} has not confirmed the challenge: ${describeError(error)}`]
       }
@@ -74,7 +81,7 @@ export class RecordSolver implements ChallengeSolver {
     return (await Promise.all(problems)).flat()
   }
 
-  private keyOf({ name, token }: Challenge): string {
+  private getRecordKey({ name, token }: Challenge): string {
     return challengeKey(this.type, this.type === 'tls-alpn-01' ? name : token)
   }
 }

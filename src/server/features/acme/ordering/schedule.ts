@@ -1,8 +1,8 @@
 // Computes when a name's next order is due. No clock and no I/O; all times are Unix time in ms.
 
-import { growingMs } from '../../../../std/backoff.ts'
+import { exponentialDelayMs } from '../../../../std/backoff.ts'
 import { DAY_MS } from '../../../../std/duration.ts'
-import type { Progress, StoredCertificate } from '../records.ts'
+import type { OrderProgress, StoredCertificate } from '../records.ts'
 
 const MINUTE_MS = 60_000
 const HOUR_MS = 3_600_000
@@ -12,7 +12,7 @@ export const WEEK_MS = 168 * HOUR_MS
  * Exponential backoff after failures: 5 s, 15 s, 45 s, … That is 7 attempts in the first hour, then
  * one per hour.
  */
-const RETRY = { minMs: 5_000, factor: 3, maxMs: HOUR_MS } as const
+const RETRY_BACKOFF = { minMs: 5_000, factor: 3, maxMs: HOUR_MS } as const
 
 /**
  * The backoff schedule after failed validations; any further ones wait a day. Let's Encrypt allows
@@ -47,7 +47,7 @@ const SHORT_LIFETIME_MS = 10 * DAY_MS
 /**
  * How many issuance times to remember. More than Let's Encrypt's limit of five per name per week.
  */
-const ISSUES_KEPT = 10
+const ISSUANCE_HISTORY_MAX = 10
 
 type Validity = Pick<StoredCertificate, 'directory' | 'notBeforeMs' | 'notAfterMs' | 'receivedMs'>
 
@@ -58,17 +58,17 @@ export interface NameStatus<Certificate extends Validity = StoredCertificate> {
   /** Whether the configured CA issued the certificate, which makes the next order a renewal. */
   readonly isRenewal: boolean
   /** Undefined until a job has saved progress for the configured CA. */
-  readonly progress: Progress | undefined
+  readonly progress: OrderProgress | undefined
   /** The ID of an operator's request for a new order, if that order has not started yet. */
   readonly requestId?: string | undefined
   /** When an operator revoked the certificate in use. */
   readonly revokedMs?: number | undefined
 }
 
-export function statusOf<Certificate extends Validity>(
+export function computeStatus<Certificate extends Validity>(
   directory: string,
   certificate: Certificate | undefined,
-  saved: Progress | undefined,
+  saved: OrderProgress | undefined,
 ): NameStatus<Certificate> {
   const isRenewal = certificate?.directory === directory
   if (saved?.directory !== directory) return { certificate, isRenewal, progress: undefined }
@@ -83,7 +83,10 @@ export function statusOf<Certificate extends Validity>(
 }
 
 /** Returns the reset progress for a name that has just been issued a certificate. */
-export function progressAfterIssue(progress: Progress, { notAfterMs }: Validity): Progress {
+export function progressAfterIssue(
+  progress: OrderProgress,
+  { notAfterMs }: Validity,
+): OrderProgress {
   const { directory, admittedMs, tenantId, challenge, urgentMs, urgentRenewals = 0 } = progress
   return {
     directory,
@@ -101,7 +104,7 @@ export function progressAfterIssue(progress: Progress, { notAfterMs }: Validity)
  * by the CA, or else after two thirds of the lifetime, clamped between `earliestRenewalMs` and
  * `latestRenewalMs`.
  */
-export function dueMs(status: NameStatus<Validity>): number {
+export function getOrderDueMs(status: NameStatus<Validity>): number {
   const { certificate, isRenewal, progress, requestId, revokedMs } = status
   if (requestId !== undefined) return 0
   if (progress?.retryMs !== undefined) return progress.retryMs
@@ -109,29 +112,32 @@ export function dueMs(status: NameStatus<Validity>): number {
   if (certificate === undefined || !isRenewal || progress?.orderUrl !== undefined) return 0
   const { notBeforeMs, notAfterMs } = certificate
   const lifetimeMs = notAfterMs - notBeforeMs
-  const leftMs = lifetimeMs / (lifetimeMs < SHORT_LIFETIME_MS ? 2 : 3)
-  const advisedMs = progress?.renewMs ?? notAfterMs - leftMs
+  const renewBeforeMs = lifetimeMs / (lifetimeMs < SHORT_LIFETIME_MS ? 2 : 3)
+  const suggestedMs = progress?.renewMs ?? notAfterMs - renewBeforeMs
   const earliestMs = earliestRenewalMs(certificate, progress)
-  return Math.round(Math.max(earliestMs, Math.min(advisedMs, latestRenewalMs(certificate))))
+  return Math.round(Math.max(earliestMs, Math.min(suggestedMs, latestRenewalMs(certificate))))
 }
 
-function earliestRenewalMs(certificate: Validity, progress: Progress | undefined): number {
+function earliestRenewalMs(certificate: Validity, progress: OrderProgress | undefined): number {
   const { notBeforeMs, notAfterMs, receivedMs = notBeforeMs } = certificate
   const { urgentMs = Infinity, urgentRenewals = 0 } = progress ?? {}
-  const usualMs = receivedMs + Math.min(AGE_MIN_MS, (notAfterMs - receivedMs) / 3)
+  const defaultMs = receivedMs + Math.min(AGE_MIN_MS, (notAfterMs - receivedMs) / 3)
   const soonestMs = receivedMs + (URGENT_AGES_MS[urgentRenewals] ?? AGE_MIN_MS)
-  return Math.min(usualMs, Math.max(urgentMs, soonestMs))
+  return Math.min(defaultMs, Math.max(urgentMs, soonestMs))
 }
 
 /** Returns when the certificate and its predecessors were received, limited to the last 7 days. */
-export function issuesOfWeek(certificate: StoredCertificate | undefined, nowMs: number): number[] {
+export function getRecentIssuanceTimes(
+  certificate: StoredCertificate | undefined,
+  nowMs: number,
+): number[] {
   const times = [certificate?.receivedMs, ...(certificate?.earlierMs ?? [])]
   const recent = times.filter((ms): ms is number => typeof ms === 'number' && ms > nowMs - WEEK_MS)
-  return recent.slice(0, ISSUES_KEPT)
+  return recent.slice(0, ISSUANCE_HISTORY_MAX)
 }
 
 /** Whether the name is in Piko's own failure backoff, as opposed to waiting out a CA rate limit. */
-export function waitsByItself({ progress }: NameStatus<Validity>): boolean {
+export function isBackingOff({ progress }: NameStatus<Validity>): boolean {
   return progress !== undefined && progress.failures > 0 && progress.isLimited !== true
 }
 
@@ -139,8 +145,11 @@ export function waitsByItself({ progress }: NameStatus<Validity>): boolean {
  * Whether the name is backing off after an attempt with different settings, which may have caused
  * the failure.
  */
-export function hasFailedOtherwise(status: NameStatus<Validity>, settings: string): boolean {
-  return waitsByItself(status) && status.progress?.settings !== settings
+export function hasFailedWithOtherSettings(
+  status: NameStatus<Validity>,
+  settings: string,
+): boolean {
+  return isBackingOff(status) && status.progress?.settings !== settings
 }
 
 /** Returns the latest time to start a renewal, leaving a sixth of the lifetime for retries. */
@@ -159,7 +168,7 @@ export function retryDelayMs(
 ): number {
   const delayMs = isValidation
     ? (VALIDATION_DELAYS_MS[progress?.failedValidations ?? 0] ?? DAY_MS)
-    : growingMs(progress?.failures ?? 0, RETRY)
+    : exponentialDelayMs(progress?.failures ?? 0, RETRY_BACKOFF)
   const renewed = isRenewal ? certificate : undefined
   // A certificate record expires with the certificate, but the progress keeps the expiry time.
   const expiryMs = renewed?.notAfterMs ?? (progress?.replacesMs || Infinity)

@@ -1,11 +1,11 @@
-import { domainsOf } from '../../../../auth/settings.ts'
+import { getTenantDomains } from '../../../../auth/settings.ts'
 import type { ClusterTable } from '../../../../cluster/cluster-table.ts'
 import type { RouteKey } from '../../../../cluster/route-key.ts'
 import { isHostLabel } from '../../../../std/host-label.ts'
-import { hostNameOf } from '../../../../std/host-name.ts'
+import { normalizeHost } from '../../../../std/host-name.ts'
 import type { SecuredPort as Port } from '../../../certificates/certificate-list.ts'
-import { LABEL, type HostRule } from '../../../hosts/host-settings.ts'
-import { callbackOrigin, hasLogin } from '../../../access/login-settings.ts'
+import { LABEL_PLACEHOLDER, type HostRule } from '../../../hosts/host-settings.ts'
+import { getCallbackOrigin, hasLogin } from '../../../access/login-settings.ts'
 import type { RecordStore } from '../../../records/record-store.ts'
 import type { ServerConfig } from '../../../settings.ts'
 import { splitRouteKey } from '../../../tenants/route-key.ts'
@@ -13,7 +13,7 @@ import type { TenantDirectory } from '../../../tenants/tenant-directory.ts'
 import type { NodeServices } from '../../feature.ts'
 import { CERTIFICATE, PROGRESS, REQUEST, REVOCATION, certificateKey } from '../records.ts'
 import { canPublishTxt, type ChallengeType } from '../settings.ts'
-import { latestRenewalMs, statusOf, type NameStatus } from './schedule.ts'
+import { latestRenewalMs, computeStatus, type NameStatus } from './schedule.ts'
 
 /** Letters, digits and inner hyphens (RFC 1123 §2.1). CAs reject `_`. */
 const DNS_LABEL = /^(?!-)[a-z\d-]{1,63}(?<!-)$/i
@@ -23,10 +23,10 @@ const NAME_CHARACTERS_MAX = 253
  * A wildcard counts as persistently failing after this many failures, or if its next retry is more
  * than `waitMs` away.
  */
-const WILDCARD_PATIENCE = { failures: 3, waitMs: 600_000 } as const
+const WILDCARD_FALLBACK_AFTER = { failures: 3, waitMs: 600_000 } as const
 
 const NEEDS_DNS = 'a wildcard host needs acme.dns for its domain on the nodes'
-const NO_DNS_NAME =
+const INVALID_DNS_NAME =
   'authorities take only letters, digits and inner hyphens in a name, and 253 characters at ' +
   'most; choose another name, or get its domain a wildcard through acme.dns'
 
@@ -47,20 +47,20 @@ export interface NameSources {
   readonly config: ServerConfig
   readonly table: Pick<
     ClusterTable,
-    'nodes' | 'claimedHosts' | 'claimantOf' | 'tlsEndpoints' | 'tcpEndpoints'
+    'nodes' | 'claimedHosts' | 'findEndpointByHost' | 'tlsEndpoints' | 'tcpEndpoints'
   >
   readonly records: Pick<RecordStore, 'get' | 'list'>
-  readonly tenants: Pick<TenantDirectory, 'all' | 'routeKeyOf' | 'get'>
+  readonly tenants: Pick<TenantDirectory, 'all' | 'toRouteKey' | 'get'>
   /** Returns the names covered by a port's certificate files. */
   readonly namesInFiles: (port: Port) => ReadonlySet<string>
   /** Whether dns-01 is available for a wildcard. No other challenge type can validate wildcards. */
   readonly allowsWildcard: (name: string) => boolean
 }
 
-export function nameSources(node: NodeServices, config: ServerConfig): NameSources {
+export function createNameSources(node: NodeServices, config: ServerConfig): NameSources {
   const { table, tenants, records, tls } = node
   const allowsWildcard = (name: string) =>
-    canPublishTxt(config, name) && challengesOf(config, name).includes('dns-01')
+    canPublishTxt(config, name) && getChallengeTypes(config, name).includes('dns-01')
   const namesInFiles = tls.namesInFiles.bind(tls)
   return { config, table, tenants, records, namesInFiles, allowsWildcard }
 }
@@ -70,11 +70,12 @@ export function nameSources(node: NodeServices, config: ServerConfig): NameSourc
  * name server, dns-01 comes last, because the other types work even before the delegation is set
  * up.
  */
-export function challengesOf(config: ServerConfig, name: string): readonly ChallengeType[] {
+export function getChallengeTypes(config: ServerConfig, name: string): readonly ChallengeType[] {
   const { acme, proxy } = config
-  const atPorts = ['tls-alpn-01', ...(proxy.redirectAddr === undefined ? [] : ['http-01'])]
-  const usual = acme.dns.bindAddr === undefined ? ['dns-01', ...atPorts] : [...atPorts, 'dns-01']
-  const types = [...new Set(acme.challenges.length > 0 ? acme.challenges : usual)]
+  const portTypes = ['tls-alpn-01', ...(proxy.redirectAddr === undefined ? [] : ['http-01'])]
+  const defaultTypes =
+    acme.dns.bindAddr === undefined ? ['dns-01', ...portTypes] : [...portTypes, 'dns-01']
+  const types = [...new Set(acme.challenges.length > 0 ? acme.challenges : defaultTypes)]
   const usable = types.filter((type) => type !== 'dns-01' || canPublishTxt(config, name))
   return (usable.length > 0 ? usable : types) as ChallengeType[]
 }
@@ -88,47 +89,49 @@ export class WantedNames {
   /** Names that clients would request, but for which no certificate can be ordered. */
   readonly ineligible = new Map<string, PortName & { readonly reason: string }>()
   private readonly sources: NameSources
-  private readonly inFiles: Readonly<Record<Port, ReadonlySet<string>>>
+  private readonly namesInFilesByPort: Readonly<Record<Port, ReadonlySet<string>>>
   /**
    * The wanted wildcards that make per-name certificates unnecessary. Only configured wildcards
    * qualify, since the order for a wildcard claimed by a listener may never succeed.
    */
-  private readonly covering = new Set<string>()
+  private readonly coveringWildcards = new Set<string>()
   /**
    * Whether some configured wildcard is not in `coveringWildcards`, so that endpoints may need
    * per-name certificates.
    */
-  private readonly hasBareWildcard: boolean
+  private readonly needsPerNameCertificates: boolean
   private readonly publicHost: string
   /** The `proxy.hosts` rules whose endpoint contains `{1}`. */
   private readonly labelRules: readonly HostRule[]
   /** The hosts of the `proxy.hosts` rules without `{1}`, by endpoint. */
-  private readonly ruledHosts = new Map<RouteKey, string[]>()
+  private readonly explicitHosts = new Map<RouteKey, string[]>()
 
   /** Collects the configured names. Call `addOnline` to add those of online endpoints. */
   constructor(sources: NameSources, nowMs: number) {
     const { config, tenants, namesInFiles, allowsWildcard } = sources
     this.sources = sources
-    this.inFiles = {
+    this.namesInFilesByPort = {
       proxy: namesInFiles('proxy'),
       upstream: namesInFiles('upstream'),
       admin: namesInFiles('admin'),
     }
-    this.publicHost = hostOf(config.proxy.publicUrl)
-    this.labelRules = config.proxy.hosts.filter(({ endpoint }) => endpoint.includes(LABEL))
-    const named = namesOfSettings(sources).filter(({ port }) => config[port].tls.acme)
+    this.publicHost = parseHostName(config.proxy.publicUrl)
+    this.labelRules = config.proxy.hosts.filter(({ endpoint }) =>
+      endpoint.includes(LABEL_PLACEHOLDER),
+    )
+    const configured = getConfiguredNames(sources).filter(({ port }) => config[port].tls.acme)
     // Add wildcards first, because the names they cover need no separate certificate.
-    const wildcards = named.filter(({ name }) => isWildcard(name))
+    const wildcards = configured.filter(({ name }) => isWildcard(name))
     for (const { port, name } of wildcards) if (allowsWildcard(name)) this.add(port, name)
     for (const name of this.names.keys()) {
-      if (!keepsFailing(storedStatus(sources, name), nowMs)) this.covering.add(name)
+      if (!keepsFailing(readStatus(sources, name), nowMs)) this.coveringWildcards.add(name)
     }
-    this.hasBareWildcard = wildcards.some(({ name }) => !this.covering.has(name))
-    for (const { port, name } of named) if (!isWildcard(name)) this.add(port, name)
+    this.needsPerNameCertificates = wildcards.some(({ name }) => !this.coveringWildcards.has(name))
+    for (const { port, name } of configured) if (!isWildcard(name)) this.add(port, name)
     for (const { host, endpoint, tenant } of config.proxy.tls.acme ? config.proxy.hosts : []) {
-      const routeKey = tenants.routeKeyOf(tenant, endpoint)
-      if (endpoint.includes(LABEL) || sources.table.tlsEndpoints.has(routeKey)) continue
-      this.ruledHosts.set(routeKey, [...this.hostsInRules(routeKey), host])
+      const routeKey = tenants.toRouteKey(tenant, endpoint)
+      if (endpoint.includes(LABEL_PLACEHOLDER) || sources.table.tlsEndpoints.has(routeKey)) continue
+      this.explicitHosts.set(routeKey, [...this.hostsInRules(routeKey), host])
       // The individual names under this wildcard cannot be derived from any endpoint ID.
       if (isWildcard(host)) this.add('proxy', host)
     }
@@ -139,14 +142,16 @@ export class WantedNames {
     const { config, table } = this.sources
     if (!config.proxy.tls.acme) return this
     for (const host of table.claimedHosts()) {
-      const routeKey = table.claimantOf(host)
+      const routeKey = table.findEndpointByHost(host)
       if (routeKey !== undefined && !table.tlsEndpoints.has(routeKey)) {
         this.add('proxy', host, routeKey)
       }
     }
-    for (const [routeKey, servesHttp] of this.hasBareWildcard ? this.onlineEndpoints() : []) {
+    for (const [routeKey, servesHttp] of this.needsPerNameCertificates
+      ? this.onlineEndpoints()
+      : []) {
       if (table.tlsEndpoints.has(routeKey)) continue
-      for (const name of this.namesOfEndpoint(routeKey)) {
+      for (const name of this.getEndpointNames(routeKey)) {
         if (servesHttp || this.wasIssued(name)) this.add('proxy', name, routeKey)
       }
     }
@@ -154,40 +159,43 @@ export class WantedNames {
   }
 
   /** Returns the host names that route to an endpoint by its ID. */
-  namesOfEndpoint(routeKey: RouteKey): string[] {
+  getEndpointNames(routeKey: RouteKey): string[] {
     const { tenants } = this.sources
     const { tenantId, endpointId } = splitRouteKey(routeKey)
-    const below = (domain: string, label: string) =>
+    const toSubdomain = (domain: string, label: string) =>
       isHostLabel(label) ? [`${label.toLowerCase()}.${domain}`] : []
-    const own = domainsOf(tenants.get(tenantId) ?? { domains: [] })
+    const tenantDomains = getTenantDomains(tenants.get(tenantId) ?? { domains: [] })
     const domains =
-      own.length === 0 && isWildcard(this.publicHost) ? [this.publicHost.slice(2)] : own
+      tenantDomains.length === 0 && isWildcard(this.publicHost)
+        ? [this.publicHost.slice(2)]
+        : tenantDomains
     return [
-      ...domains.flatMap((domain) => below(domain, endpointId)),
+      ...domains.flatMap((domain) => toSubdomain(domain, endpointId)),
       ...this.labelRules
-        .filter((rule) => tenants.routeKeyOf(rule.tenant, endpointId) === routeKey)
-        .flatMap((rule) => below(rule.host.slice(2), labelOf(rule, endpointId))),
+        .filter((rule) => tenants.toRouteKey(rule.tenant, endpointId) === routeKey)
+        .flatMap((rule) => toSubdomain(rule.host.slice(2), findLabel(rule, endpointId))),
     ]
   }
 
   /** Returns the hosts that `proxy.hosts` maps explicitly to the endpoint. */
   hostsInRules(routeKey: RouteKey): readonly string[] {
-    return this.ruledHosts.get(routeKey) ?? []
+    return this.explicitHosts.get(routeKey) ?? []
   }
 
   /** Whether a certificate file or a wanted name covers the name. */
   isCovered(port: Port, name: string): boolean {
-    const [files, wildcard] = [this.inFiles[port], name.replace(/^[^.]+/, '*')]
+    const [files, wildcard] = [this.namesInFilesByPort[port], name.replace(/^[^.]+/, '*')]
     if (files.has(name) || files.has(wildcard) || this.names.has(name)) return true
-    return this.covering.has(wildcard)
+    return this.coveringWildcards.has(wildcard)
   }
 
   /** Returns why no certificate can be ordered for a name, or undefined if one can. */
-  obstacleTo(name: string): string | undefined {
+  getIneligibleReason(name: string): string | undefined {
     if (isWildcard(name) && !this.sources.allowsWildcard(name)) return NEEDS_DNS
     const labels = name.replace(/^\*\./, '').split('.')
-    const isValid = name.length <= NAME_CHARACTERS_MAX && labels.every((one) => DNS_LABEL.test(one))
-    return isValid ? undefined : NO_DNS_NAME
+    const isValid =
+      name.length <= NAME_CHARACTERS_MAX && labels.every((label) => DNS_LABEL.test(label))
+    return isValid ? undefined : INVALID_DNS_NAME
   }
 
   /** Whether the name has a certificate, or had one that expired while its renewal was failing. */
@@ -208,7 +216,7 @@ export class WantedNames {
       for (const routeKey of status === 'reachable' ? endpoints.keys() : []) {
         online.set(
           routeKey,
-          online.get(routeKey) === true || !table.tcpEndpoints.isAt(id, routeKey),
+          online.get(routeKey) === true || !table.tcpEndpoints.hasOnNode(id, routeKey),
         )
       }
     }
@@ -219,23 +227,23 @@ export class WantedNames {
     if (this.isCovered(port, name) || !isPublic(name) || this.ineligible.has(name)) return
     const source = routeKey === undefined ? 'settings' : 'endpoint'
     const tenantId = routeKey === undefined ? '' : splitRouteKey(routeKey).tenantId
-    const reason = this.obstacleTo(name)
+    const reason = this.getIneligibleReason(name)
     if (reason === undefined) this.names.set(name, { name, source, tenantId, port })
     else this.ineligible.set(name, { name, source, tenantId, port, reason })
   }
 }
 
-export function storedStatus(
+export function readStatus(
   { config, records }: Pick<NameSources, 'config' | 'records'>,
   name: string,
 ): NameStatus {
   const [certificate, progress] = [records.get(CERTIFICATE, name), records.get(PROGRESS, name)]
   const key = certificateKey(name, certificate?.value)
   const request = records.get(REQUEST, name)?.value
-  const isOpen = request?.certificate === key && request.id !== progress?.value.requestId
+  const isRequestPending = request?.certificate === key && request.id !== progress?.value.requestId
   return {
-    ...statusOf(config.acme.directory, certificate?.value, progress?.value),
-    requestId: isOpen ? request.id : undefined,
+    ...computeStatus(config.acme.directory, certificate?.value, progress?.value),
+    requestId: isRequestPending ? request.id : undefined,
     revokedMs: records.get(REVOCATION, key)?.value.revokedMs,
   }
 }
@@ -247,38 +255,46 @@ export function storedStatus(
 function keepsFailing({ certificate, progress }: NameStatus, nowMs: number): boolean {
   if (certificate !== undefined && latestRenewalMs(certificate) > nowMs) return false
   const { failures = 0, retryMs = 0 } = progress ?? {}
-  return failures >= WILDCARD_PATIENCE.failures || retryMs > nowMs + WILDCARD_PATIENCE.waitMs
+  return (
+    failures >= WILDCARD_FALLBACK_AFTER.failures || retryMs > nowMs + WILDCARD_FALLBACK_AFTER.waitMs
+  )
 }
 
-function namesOfSettings({ config, table, tenants }: NameSources): { port: Port; name: string }[] {
+function getConfiguredNames({
+  config,
+  table,
+  tenants,
+}: NameSources): { port: Port; name: string }[] {
   const { proxy, upstream, admin } = config
   const passesThrough = ({ tenant, endpoint }: HostRule) =>
-    table.tlsEndpoints.has(tenants.routeKeyOf(tenant, endpoint))
-  const of = (port: Port, names: readonly string[]) => names.map((name) => ({ port, name }))
+    table.tlsEndpoints.has(tenants.toRouteKey(tenant, endpoint))
+  const withPort = (port: Port, names: readonly string[]) => names.map((name) => ({ port, name }))
   return [
-    ...of(upstream.shareProxyPort ? 'proxy' : 'upstream', [hostOf(upstream.publicUrl)]),
-    ...of('proxy', [
-      hostOf(proxy.publicUrl),
-      hostOf((hasLogin(proxy.login) && callbackOrigin(proxy)) || ''),
-      ...proxy.hosts.filter((rule) => !passesThrough(rule)).map(({ host }) => host),
-      ...tenants.all().flatMap((tenant) => domainsOf(tenant).map((domain) => `*.${domain}`)),
+    ...withPort(upstream.shareProxyPort ? 'proxy' : 'upstream', [
+      parseHostName(upstream.publicUrl),
     ]),
-    ...of('upstream', [hostOf(upstream.publicUrl)]),
-    ...of('admin', [hostOf(admin.login.url), ...admin.hosts.map(hostNameOf)]),
+    ...withPort('proxy', [
+      parseHostName(proxy.publicUrl),
+      parseHostName((hasLogin(proxy.login) && getCallbackOrigin(proxy)) || ''),
+      ...proxy.hosts.filter((rule) => !passesThrough(rule)).map(({ host }) => host),
+      ...tenants.all().flatMap((tenant) => getTenantDomains(tenant).map((domain) => `*.${domain}`)),
+    ]),
+    ...withPort('upstream', [parseHostName(upstream.publicUrl)]),
+    ...withPort('admin', [parseHostName(admin.login.url), ...admin.hosts.map(normalizeHost)]),
   ]
 }
 
 /** Returns the DNS label that a `{1}` host rule maps to this endpoint, or '' if there is none. */
-function labelOf({ endpoint }: HostRule, endpointId: string): string {
-  const parts = endpoint.split(LABEL)
+function findLabel({ endpoint }: HostRule, endpointId: string): string {
+  const parts = endpoint.split(LABEL_PLACEHOLDER)
   const length = (endpointId.length - parts.join('').length) / (parts.length - 1)
-  const start = endpoint.indexOf(LABEL)
+  const start = endpoint.indexOf(LABEL_PLACEHOLDER)
   const label = endpointId.slice(start, start + length)
   return parts.join(label) === endpointId ? label : ''
 }
 
-function hostOf(url: string): string {
-  return url === '' ? '' : hostNameOf(new URL(url).hostname)
+function parseHostName(url: string): string {
+  return url === '' ? '' : normalizeHost(new URL(url).hostname)
 }
 
 export function isWildcard(name: string): boolean {

@@ -1,4 +1,4 @@
-import { NAMES_MAX, type Progress } from '../records.ts'
+import { NAMES_MAX, type OrderProgress } from '../records.ts'
 import { WEEK_MS } from './schedule.ts'
 import type { WantedName } from './wanted-names.ts'
 
@@ -18,7 +18,7 @@ const REMEDY = 'a wildcard certificate serves all endpoints: set acme.dns'
 export interface Deferral {
   readonly reason: string
   /** When the budget will have room again, if known. */
-  readonly untilMs?: number | undefined
+  readonly retryAtMs?: number | undefined
 }
 
 interface WeeklyBudgetOptions {
@@ -42,8 +42,8 @@ export class WeeklyBudget {
    * The number of names admitted in the last 7 days and the earliest admission time, keyed both by
    * domain and by domain plus tenant.
    */
-  private readonly spent = new Map<string, { count: number; firstMs: number }>()
-  private readonly failing = new Map<string, number>()
+  private readonly usage = new Map<string, { count: number; firstMs: number }>()
+  private readonly failingCounts = new Map<string, number>()
   private nameCount: number
 
   constructor(options: WeeklyBudgetOptions) {
@@ -51,18 +51,21 @@ export class WeeklyBudget {
     this.nameCount = options.nameCount
   }
 
-  count(name: string, { admittedMs, tenantId }: Pick<Progress, 'admittedMs' | 'tenantId'>): void {
+  count(
+    name: string,
+    { admittedMs, tenantId }: Pick<OrderProgress, 'admittedMs' | 'tenantId'>,
+  ): void {
     if (admittedMs + WEEK_MS <= this.options.nowMs) return
     const domain = registeredDomain(name)
     for (const key of [domain, `${domain} ${tenantId}`]) {
-      const { count, firstMs } = this.spent.get(key) ?? { count: 0, firstMs: admittedMs }
-      this.spent.set(key, { count: count + 1, firstMs: Math.min(firstMs, admittedMs) })
+      const { count, firstMs } = this.usage.get(key) ?? { count: 0, firstMs: admittedMs }
+      this.usage.set(key, { count: count + 1, firstMs: Math.min(firstMs, admittedMs) })
     }
   }
 
   /** Counts one of the tenant's endpoint names whose first order keeps failing. */
   countFailing(tenantId: string): void {
-    this.failing.set(tenantId, (this.failing.get(tenantId) ?? 0) + 1)
+    this.failingCounts.set(tenantId, (this.failingCounts.get(tenantId) ?? 0) + 1)
   }
 
   /**
@@ -70,7 +73,7 @@ export class WeeklyBudget {
    * admitted.
    */
   admit({ name, source, tenantId }: WantedName): Deferral | undefined {
-    const deferral = source === 'endpoint' ? this.deferralOf(name, tenantId) : undefined
+    const deferral = source === 'endpoint' ? this.findDeferral(name, tenantId) : undefined
     if (deferral !== undefined) return deferral
     this.count(name, { admittedMs: this.options.nowMs, tenantId })
     this.nameCount += 1
@@ -78,26 +81,28 @@ export class WeeklyBudget {
   }
 
   /** Returns why a new endpoint name would be deferred right now, without charging it. */
-  deferralOf(name: string, tenantId: string): Deferral | undefined {
+  findDeferral(name: string, tenantId: string): Deferral | undefined {
     const { perDomain, isShared } = this.options
     const domain = registeredDomain(name)
-    const usedUp = (key: string, max: number, what: string): Deferral | undefined => {
-      const spent = this.spent.get(key)
-      if ((spent?.count ?? 0) < max) return undefined
-      const reason = `${what} of ${max} new names below ${domain} is used up; ${REMEDY}`
-      return { reason, untilMs: spent && spent.firstMs + WEEK_MS }
+    const checkLimit = (key: string, max: number, limitName: string): Deferral | undefined => {
+      const usage = this.usage.get(key)
+      if ((usage?.count ?? 0) < max) return undefined
+      const reason = `${limitName} of ${max} new names below ${domain} is used up; ${REMEDY}`
+      return { reason, retryAtMs: usage && usage.firstMs + WEEK_MS }
     }
     if (this.nameCount >= ENDPOINT_NAMES_MAX) {
       return { reason: `the cluster has ${ENDPOINT_NAMES_MAX} names; ${REMEDY}` }
     }
-    if ((this.failing.get(tenantId) ?? 0) >= FAILING_NAMES_MAX) {
-      const whose = tenantId === '' ? '' : ` of the tenant ${tenantId}`
-      return { reason: `the orders for ${FAILING_NAMES_MAX} other new names${whose} are failing` }
+    if ((this.failingCounts.get(tenantId) ?? 0) >= FAILING_NAMES_MAX) {
+      const tenantClause = tenantId === '' ? '' : ` of the tenant ${tenantId}`
+      return {
+        reason: `the orders for ${FAILING_NAMES_MAX} other new names${tenantClause} are failing`,
+      }
     }
-    const share = tenantId !== '' && isShared(domain) ? Math.ceil(perDomain / 2) : Infinity
+    const tenantQuota = tenantId !== '' && isShared(domain) ? Math.ceil(perDomain / 2) : Infinity
     return (
-      usedUp(domain, perDomain, 'the weekly budget') ??
-      usedUp(`${domain} ${tenantId}`, share, `the weekly quota of the tenant ${tenantId}`)
+      checkLimit(domain, perDomain, 'the weekly budget') ??
+      checkLimit(`${domain} ${tenantId}`, tenantQuota, `the weekly quota of the tenant ${tenantId}`)
     )
   }
 }
@@ -108,6 +113,6 @@ export class WeeklyBudget {
  * unrelated domains share one budget.
  */
 export function registeredDomain(name: string): string {
-  const labels = /\.(co|com|org|net|ac|edu|gov|ne|or)\.[a-z]{2}$/.test(name) ? 3 : 2
-  return name.split('.').slice(-labels).join('.')
+  const labelCount = /\.(co|com|org|net|ac|edu|gov|ne|or)\.[a-z]{2}$/.test(name) ? 3 : 2
+  return name.split('.').slice(-labelCount).join('.')
 }

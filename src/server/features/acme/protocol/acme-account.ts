@@ -2,9 +2,15 @@ import { createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto'
 import type { FlattenedJWS, JWK, JWSHeaderParameters } from 'jose'
 import type { SecretText } from '../../../../config/schema/secret-text.ts'
 import type { ClientTls } from '../../../../net/tls/client-tls.ts'
-import { shaped } from '../../../../std/shape.ts'
+import { shapeValidator } from '../../../../std/shape.ts'
 import { AcmeError, hasType } from './acme-error.ts'
-import { accepted, exchange, httpsUrl, required, type AcmeResponse } from './acme-transport.ts'
+import {
+  requireSuccess,
+  sendAcmeRequest,
+  parseHttpsUrl,
+  requireValid,
+  type AcmeResponse,
+} from './acme-transport.ts'
 
 export interface AcmeAccountOptions {
   readonly directory: URL | string
@@ -22,9 +28,9 @@ export interface AcmeAccountOptions {
 /** The maximum number of attempts per request, since a CA may reject any nonce (RFC 8555 §6.5). */
 const NONCE_ATTEMPTS_MAX = 10
 const NONCES_MAX = 16
-const DIRECTORY_AGE_MAX_MS = 3_600_000
+const DIRECTORY_TTL_MS = 3_600_000
 
-const parseDirectory = shaped({
+const parseDirectory = shapeValidator({
   newNonce: 'text',
   newAccount: 'text',
   newOrder: 'text',
@@ -32,7 +38,7 @@ const parseDirectory = shaped({
   renewalInfo: 'text?',
   meta: 'object?',
 })
-const parseAccount = shaped({ status: 'text' })
+const parseAccount = shapeValidator({ status: 'text' })
 
 type Directory = NonNullable<ReturnType<typeof parseDirectory>>
 
@@ -45,7 +51,7 @@ export class AcmeAccount {
   private readonly jwk: JWK
   /** Unused nonces from earlier responses, newest last. */
   private readonly nonces: string[] = []
-  private cached: { readonly directory: Directory; readonly untilMs: number } | undefined
+  private cached: { readonly directory: Directory; readonly expiresAtMs: number } | undefined
   /**
    * The registration shared by concurrent orders: the account URL, and the signal of the order that
    * started it.
@@ -59,12 +65,12 @@ export class AcmeAccount {
   }
 
   async directory(signal: AbortSignal): Promise<Directory> {
-    if (this.cached !== undefined && performance.now() < this.cached.untilMs) {
+    if (this.cached !== undefined && performance.now() < this.cached.expiresAtMs) {
       return this.cached.directory
     }
     const { json } = await this.get(String(this.options.directory), signal)
-    const directory = required(parseDirectory(json), 'directory')
-    this.cached = { directory, untilMs: performance.now() + DIRECTORY_AGE_MAX_MS }
+    const directory = requireValid(parseDirectory(json), 'directory')
+    this.cached = { directory, expiresAtMs: performance.now() + DIRECTORY_TTL_MS }
     return directory
   }
 
@@ -78,7 +84,9 @@ export class AcmeAccount {
   }
 
   async get(url: string, signal: AbortSignal): Promise<AcmeResponse> {
-    return accepted(await exchange({ method: 'GET', url, tls: this.options.tls, signal }))
+    return requireSuccess(
+      await sendAcmeRequest({ method: 'GET', url, tls: this.options.tls, signal }),
+    )
   }
 
   /**
@@ -95,7 +103,7 @@ export class AcmeAccount {
         this.registration = undefined
         return send()
       }
-      if (hasType(error, 'unauthorized')) await this.checkAlive(signal)
+      if (hasType(error, 'unauthorized')) await this.checkAccountActive(signal)
       throw error
     }
   }
@@ -129,7 +137,7 @@ export class AcmeAccount {
       throw new AcmeError('account', 'the authority refuses the account', { cause: error })
     }
     const status = parseAccount(response.json)?.status
-    if (status !== 'deactivated' && status !== 'revoked') return accountUrlOf(response)
+    if (status !== 'deactivated' && status !== 'revoked') return getAccountUrl(response)
     throw new AcmeError('account', `the account is ${status}`)
   }
 
@@ -150,7 +158,7 @@ export class AcmeAccount {
    * Rejects if the account is deactivated or revoked. The CA also returns `unauthorized` for a name
    * or order that the account may not use, so only an account lookup can tell the two cases apart.
    */
-  private async checkAlive(signal: AbortSignal): Promise<void> {
+  private async checkAccountActive(signal: AbortSignal): Promise<void> {
     await this.lookUp(signal).catch((error: unknown) => {
       if (error instanceof AcmeError && error.code === 'account') throw error
     })
@@ -161,10 +169,12 @@ export class AcmeAccount {
    * only once.
    */
   private async register(signal: AbortSignal): Promise<string> {
-    const known = await this.lookUp(signal)
-    if (known !== undefined) return known
+    const existingUrl = await this.lookUp(signal)
+    if (existingUrl !== undefined) return existingUrl
     const { newAccount: url } = await this.directory(signal)
-    return accountUrlOf(await this.send({ url, jwk: this.jwk }, await this.newAccount(url), signal))
+    return getAccountUrl(
+      await this.send({ url, jwk: this.jwk }, await this.newAccount(url), signal),
+    )
   }
 
   private async newAccount(url: string): Promise<object> {
@@ -191,11 +201,11 @@ export class AcmeAccount {
       const nonce = this.nonces.pop() ?? (await this.newNonce(signal))
       const jws = await signJws({ ...header, alg: 'ES256', nonce }, payload, key)
       const body = JSON.stringify(jws)
-      const response = await exchange({ method: 'POST', url, body, tls, signal })
+      const response = await sendAcmeRequest({ method: 'POST', url, body, tls, signal })
       if (response.nonce !== undefined) this.nonces.push(response.nonce)
       if (this.nonces.length > NONCES_MAX) this.nonces.shift()
       try {
-        return accepted(response)
+        return requireSuccess(response)
       } catch (error) {
         if (!hasType(error, 'badNonce') || attempt === NONCE_ATTEMPTS_MAX) throw error
         if (response.nonce === undefined) this.nonces.length = 0
@@ -205,8 +215,8 @@ export class AcmeAccount {
 
   private async newNonce(signal: AbortSignal): Promise<string> {
     const { newNonce: url } = await this.directory(signal)
-    const response = await exchange({ method: 'HEAD', url, tls: this.options.tls, signal })
-    return required(accepted(response).nonce, 'nonce')
+    const response = await sendAcmeRequest({ method: 'HEAD', url, tls: this.options.tls, signal })
+    return requireValid(requireSuccess(response).nonce, 'nonce')
   }
 }
 
@@ -220,8 +230,8 @@ async function signJws(
   return new FlattenedSign(bytes).setProtectedHeader(header).sign(key)
 }
 
-function accountUrlOf({ location }: AcmeResponse): string {
-  const url = required(location, 'account URL')
-  httpsUrl(url)
+function getAccountUrl({ location }: AcmeResponse): string {
+  const url = requireValid(location, 'account URL')
+  parseHttpsUrl(url)
   return url
 }

@@ -1,13 +1,17 @@
 import { X509Certificate } from 'node:crypto'
-import { isObject, shaped } from '../../../../std/shape.ts'
+import { isObject, shapeValidator } from '../../../../std/shape.ts'
 import { AcmeAccount, type AcmeAccountOptions } from './acme-account.ts'
-import { AcmeError, hasType, isPermanent, oneLine, problemError } from './acme-error.ts'
-import { httpsUrl, pageUrl, required, type AcmeResponse } from './acme-transport.ts'
-import { authorize, type Proof } from './authorize.ts'
+import { AcmeError, hasType, isPermanent, sanitizeLine, toAcmeError } from './acme-error.ts'
+import { parseHttpsUrl, parsePageUrl, requireValid, type AcmeResponse } from './acme-transport.ts'
+import { authorize, type AuthorizeOptions } from './authorize.ts'
 import type { ChallengeSolver } from './challenge-solver.ts'
-import { issuedCertificate, rootsOf, type IssuedCertificate } from './issued-certificate.ts'
+import {
+  parseIssuedCertificate,
+  getRootNames,
+  type IssuedCertificate,
+} from './issued-certificate.ts'
 import { poll } from './poll.ts'
-import { certificateId, certificateRequest, newPrivateKey } from './x509.ts'
+import { certificateId, createCsr, newPrivateKey } from './x509.ts'
 
 /** Everything that another process with the same account needs to finish an order. */
 export interface PlacedOrder {
@@ -46,23 +50,23 @@ export interface RenewalInfo {
   readonly retryAfterMs: number
 }
 
-type Job = Proof & Omit<OrderOptions, 'signal'>
+type OrderJob = AuthorizeOptions & Omit<OrderOptions, 'signal'>
 
 const HOUR_MS = 3_600_000
 const ALTERNATES_MAX = 5
 /** The reason code for `keyCompromise` (RFC 5280 §5.3.1). */
 const KEY_COMPROMISE = 1
 
-const parseOrder = shaped({
+const parseOrder = shapeValidator({
   status: 'text',
   authorizations: 'list',
   finalize: 'text',
   expires: 'text?',
   certificate: 'text?',
 })
-const parseRenewal = shaped({ suggestedWindow: 'object' })
-const parseWindow = shaped({ start: 'text', end: 'text' })
-const parseFailure = shaped({ error: 'object' })
+const parseRenewal = shapeValidator({ suggestedWindow: 'object' })
+const parseWindow = shapeValidator({ start: 'text', end: 'text' })
+const parseFailure = shapeValidator({ error: 'object' })
 
 type Order = NonNullable<ReturnType<typeof parseOrder>>
 
@@ -101,11 +105,11 @@ export class AcmeClient {
       const resumed = resume === undefined ? undefined : await this.resume(resume, job)
       if (resumed !== undefined) return resumed
       const { location, json } = await this.place(job)
-      const url = required(location, 'order URL')
-      httpsUrl(url)
+      const url = requireValid(location, 'order URL')
+      parseHttpsUrl(url)
       const placed = { url, key: newPrivateKey() }
       await onPlaced?.(placed)
-      return await this.finish(required(parseOrder(json), 'order'), placed, job)
+      return await this.finish(requireValid(parseOrder(json), 'order'), placed, job)
     } catch (error) {
       signal.throwIfAborted()
       throw error
@@ -127,11 +131,11 @@ export class AcmeClient {
     const { json } = response
     const window = parseWindow(parseRenewal(json)?.suggestedWindow)
     const [startMs, endMs] = [Date.parse(window?.start ?? ''), Date.parse(window?.end ?? '')]
-    required(startMs < endMs || undefined, 'renewal window')
-    const explanationUrl = isObject(json) ? pageUrl(json['explanationURL']) : undefined
+    requireValid(startMs < endMs || undefined, 'renewal window')
+    const explanationUrl = isObject(json) ? parsePageUrl(json['explanationURL']) : undefined
     // The bounds and the default are those of RFC 9773 §4.3.2 and §4.3.3.
-    const askedMs = response.retryAfterMs || 6 * HOUR_MS
-    const retryAfterMs = Math.min(Math.max(askedMs, 60_000), 24 * HOUR_MS)
+    const requestedMs = response.retryAfterMs || 6 * HOUR_MS
+    const retryAfterMs = Math.min(Math.max(requestedMs, 60_000), 24 * HOUR_MS)
     return { startMs, endMs, explanationUrl, retryAfterMs }
   }
 
@@ -146,7 +150,7 @@ export class AcmeClient {
    */
   async revoke(chain: string, key: string, reason: number, signal: AbortSignal): Promise<void> {
     const { account } = this
-    const url = required((await account.directory(signal)).revokeCert, 'URL for revocations')
+    const url = requireValid((await account.directory(signal)).revokeCert, 'URL for revocations')
     const certificate = new X509Certificate(chain).raw.toString('base64url')
     // RFC 5280 §5.3.1 recommends omitting the reason code instead of sending `unspecified`.
     const payload = { certificate, ...(reason !== 0 && { reason }) }
@@ -175,7 +179,7 @@ export class AcmeClient {
   }
 
   /** Places a new order. Identifies the certificate being replaced if the CA supports that. */
-  private async place(job: Job): Promise<AcmeResponse> {
+  private async place(job: OrderJob): Promise<AcmeResponse> {
     const { names, replaces: chain, profile = '', signal } = job
     const { newOrder, renewalInfo, meta } = await this.account.directory(signal)
     if (profile !== '') checkProfile(profile, meta?.['profiles'])
@@ -199,16 +203,16 @@ export class AcmeClient {
    * Resumes an earlier order. Returns undefined if a new order is needed because the earlier one is
    * unknown or cannot continue, or because its certificate cannot be downloaded or used.
    */
-  private async resume(placed: PlacedOrder, job: Job): Promise<IssuedCertificate | undefined> {
+  private async resume(placed: PlacedOrder, job: OrderJob): Promise<IssuedCertificate | undefined> {
     let order: Order
     try {
       const { json } = await this.account.post(placed.url, undefined, job.signal)
-      order = required(parseOrder(json), 'order')
+      order = requireValid(parseOrder(json), 'order')
     } catch (error) {
       if (isPermanent(error)) return undefined
       throw error
     }
-    if (!isWorthResuming(order, job)) return undefined
+    if (!isResumable(order, job)) return undefined
     try {
       return await this.finish(order, placed, job)
     } catch (error) {
@@ -219,33 +223,45 @@ export class AcmeClient {
   }
 
   /** Drives an order from its current state to an issued certificate (RFC 8555 §7.4). */
-  private async finish(begun: Order, placed: PlacedOrder, job: Job): Promise<IssuedCertificate> {
+  private async finish(
+    initialOrder: Order,
+    placed: PlacedOrder,
+    job: OrderJob,
+  ): Promise<IssuedCertificate> {
     const { account } = this
     const { names, signal } = job
-    const resource = { url: placed.url, what: 'order', parse: parseOrder, signal }
-    let order = begun
-    let after: AcmeResponse | undefined
+    const resource = { url: placed.url, resourceName: 'order', parse: parseOrder, signal }
+    let order = initialOrder
+    let lastResponse: AcmeResponse | undefined
     if (order.status === 'pending') {
       await authorize(account, order.authorizations.map(String), job)
-      order = await poll(account, { ...resource, goesOn: ({ status }) => status === 'pending' })
+      order = await poll(account, {
+        ...resource,
+        shouldContinue: ({ status }) => status === 'pending',
+      })
     }
     if (order.status === 'ready') {
-      const csr = certificateRequest(names, placed.key).toString('base64url')
-      after = await account.post(order.finalize, { csr }, signal)
-      order = required(parseOrder(after.json), 'order')
+      const csr = createCsr(names, placed.key).toString('base64url')
+      lastResponse = await account.post(order.finalize, { csr }, signal)
+      order = requireValid(parseOrder(lastResponse.json), 'order')
     }
-    if (isIssuing(order)) order = await poll(account, { ...resource, goesOn: isIssuing, after })
+    if (isIssuing(order))
+      order = await poll(account, {
+        ...resource,
+        shouldContinue: isIssuing,
+        initialResponse: lastResponse,
+      })
     if (isIssuing(order) || order.status === 'pending') {
       throw new AcmeError('timeout', `the order is still ${order.status} at the CA`)
     }
-    if (order.status !== 'valid') throw problemError('the order failed', parseFailure(order)?.error)
-    return this.download(required(order.certificate, 'certificate URL'), placed.key, job)
+    if (order.status !== 'valid') throw toAcmeError('the order failed', parseFailure(order)?.error)
+    return this.download(requireValid(order.certificate, 'certificate URL'), placed.key, job)
   }
 
   /**
    * Downloads the preferred chain if the CA offers it (RFC 8555 §7.4.2), or else the default chain.
    */
-  private async download(url: string, key: string, job: Job): Promise<IssuedCertificate> {
+  private async download(url: string, key: string, job: OrderJob): Promise<IssuedCertificate> {
     const { names, preferredChain = '', signal } = job
     const { text, alternates } = await this.account
       .post(url, undefined, signal)
@@ -253,19 +269,20 @@ export class AcmeClient {
         if (!isPermanent(cause)) throw cause
         throw new AcmeError('certificate', 'the issued certificate cannot be downloaded', { cause })
       })
-    const usual = issuedCertificate(text, { names, key })
-    if (preferredChain === '' || rootsOf(usual.chain).includes(preferredChain)) return usual
+    const defaultCertificate = parseIssuedCertificate(text, { names, key })
+    if (preferredChain === '' || getRootNames(defaultCertificate.chain).includes(preferredChain))
+      return defaultCertificate
     for (const link of alternates.slice(0, ALTERNATES_MAX)) {
       try {
         const response = await this.account.post(new URL(link, url).href, undefined, signal)
-        const other = issuedCertificate(response.text, { names, key })
-        if (rootsOf(other.chain).includes(preferredChain)) return other
+        const alternate = parseIssuedCertificate(response.text, { names, key })
+        if (getRootNames(alternate.chain).includes(preferredChain)) return alternate
       } catch {
         // Ignore a broken alternate, since any chain is better than no certificate.
         signal.throwIfAborted()
       }
     }
-    return usual
+    return defaultCertificate
   }
 }
 
@@ -277,7 +294,7 @@ function isIssuing({ status }: Order): boolean {
  * Whether an order can be resumed. A certificate outlives its order, so `expires` is ignored for a
  * valid order.
  */
-function isWorthResuming({ status, expires = '' }: Order, { onlyIfFinalized }: Job): boolean {
+function isResumable({ status, expires = '' }: Order, { onlyIfFinalized }: OrderJob): boolean {
   if (status === 'valid') return true
   if (Date.parse(expires) < Date.now()) return false
   if (status === 'processing') return true
@@ -291,6 +308,6 @@ function isWorthResuming({ status, expires = '' }: Order, { onlyIfFinalized }: J
 function checkProfile(profile: string, offered: unknown): void {
   const names = isObject(offered) ? Object.keys(offered) : []
   if (names.includes(profile)) return
-  const known = oneLine(names.join(', ')) || 'none'
-  throw new AcmeError('response', `the CA has no profile ${profile}; it offers ${known}`)
+  const available = sanitizeLine(names.join(', ')) || 'none'
+  throw new AcmeError('response', `the CA has no profile ${profile}; it offers ${available}`)
 }

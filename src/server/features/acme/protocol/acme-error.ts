@@ -1,5 +1,5 @@
 import { CodedError } from '../../../../std/errors.ts'
-import { isObject, shaped } from '../../../../std/shape.ts'
+import { isObject, shapeValidator } from '../../../../std/shape.ts'
 
 /**
  * The kinds of ACME failure:
@@ -25,7 +25,7 @@ export type AcmeErrorCode =
   | 'solver'
   | 'certificate'
 
-interface AcmeErrorFacts extends ErrorOptions {
+interface AcmeErrorOptions extends ErrorOptions {
   readonly type?: string | undefined
   readonly detail?: string | undefined
   readonly status?: number | undefined
@@ -39,7 +39,7 @@ interface AcmeErrorFacts extends ErrorOptions {
 const TEXT_LENGTH_MAX = 800
 const TYPE_PREFIX = 'urn:ietf:params:acme:error:'
 
-const parseProblem = shaped({
+const parseProblem = shapeValidator({
   type: 'text?',
   detail: 'text?',
   instance: 'text?',
@@ -58,12 +58,12 @@ export class AcmeError extends CodedError<AcmeErrorCode> {
   /** The delay that the CA requested with Retry-After, or 0. Not capped. */
   readonly retryAfterMs: number
 
-  constructor(code: AcmeErrorCode, message: string, facts: AcmeErrorFacts = {}) {
-    super(code, message, facts)
-    this.type = facts.type
-    this.detail = facts.detail
-    this.status = facts.status
-    this.retryAfterMs = facts.retryAfterMs ?? 0
+  constructor(code: AcmeErrorCode, message: string, options: AcmeErrorOptions = {}) {
+    super(code, message, options)
+    this.type = options.type
+    this.detail = options.detail
+    this.status = options.status
+    this.retryAfterMs = options.retryAfterMs ?? 0
   }
 
   get isRateLimit(): boolean {
@@ -86,27 +86,27 @@ export function isPermanent(error: unknown, statusMax = 499): boolean {
 }
 
 /** Converts a problem document (RFC 7807) to an AcmeError. `summary` says what failed. */
-export function problemError(
-  what: string,
+export function toAcmeError(
+  summary: string,
   body: unknown,
-  { code = 'refused', ...facts }: AcmeErrorFacts & { readonly code?: AcmeErrorCode } = {},
+  { code = 'refused', ...options }: AcmeErrorOptions & { readonly code?: AcmeErrorCode } = {},
 ): AcmeError {
   const problem = parseProblem(body)
-  const type = oneLine(problem?.type?.replace(TYPE_PREFIX, '') ?? '') || undefined
-  const details = [problem, ...(problem?.subproblems ?? [])].flatMap((each) =>
-    isObject(each) && typeof each['detail'] === 'string' ? [each['detail']] : [],
+  const type = sanitizeLine(problem?.type?.replace(TYPE_PREFIX, '') ?? '') || undefined
+  const details = [problem, ...(problem?.subproblems ?? [])].flatMap((entry) =>
+    isObject(entry) && typeof entry['detail'] === 'string' ? [entry['detail']] : [],
   )
   // RFC 8555 §7.3.3: a human must visit this page, for example to accept new terms of service.
   if (type === 'userActionRequired' && problem?.instance) details.push(`visit ${problem.instance}`)
-  const detail = oneLine(details.join('; ')) || undefined
-  const message = [what, type, detail].filter((part) => part !== undefined).join(': ')
-  return new AcmeError(code, message, { ...facts, type, detail })
+  const detail = sanitizeLine(details.join('; ')) || undefined
+  const message = [summary, type, detail].filter((part) => part !== undefined).join(': ')
+  return new AcmeError(code, message, { ...options, type, detail })
 }
 
 /**
  * Sanitizes external text for logs and terminals: one line, limited length, no control characters.
  */
-export function oneLine(text: string): string {
+export function sanitizeLine(text: string): string {
   return text
     .replaceAll(/[\p{C}\s]+/gu, ' ')
     .trim()

@@ -3,8 +3,8 @@ import { readText, retryAfterMs, sendRequest } from '../../../../net/outbound/ht
 import { networkError } from '../../../../net/outbound/route.ts'
 import type { ClientTls } from '../../../../net/tls/client-tls.ts'
 import { toError } from '../../../../std/errors.ts'
-import { jsonOf } from '../../../../std/shape.ts'
-import { AcmeError, oneLine, problemError } from './acme-error.ts'
+import { tryParseJson } from '../../../../std/shape.ts'
+import { AcmeError, sanitizeLine, toAcmeError } from './acme-error.ts'
 
 const REQUEST_TIMEOUT_MS = 30_000
 const RESPONSE_BYTES_MAX = 256 * 1_024
@@ -34,25 +34,33 @@ export interface AcmeResponse {
 /**
  * Sends one request to the CA, with a timeout and a response size limit. Resolves for any status.
  */
-export async function exchange(request: AcmeRequest): Promise<AcmeResponse> {
+export async function sendAcmeRequest(request: AcmeRequest): Promise<AcmeResponse> {
   const { method, body, tls, signal } = request
-  const url = httpsUrl(request.url)
+  const url = parseHttpsUrl(request.url)
   signal.throwIfAborted()
-  const limit = new AbortController()
-  const abort = (): void => limit.abort()
+  const controller = new AbortController()
+  const abort = (): void => controller.abort()
   const timer = setTimeout(abort, REQUEST_TIMEOUT_MS)
   signal.addEventListener('abort', abort)
-  let isAnswered = false
+  let hasResponse = false
   try {
     const headers = body === undefined ? {} : { 'content-type': 'application/jose+json' }
-    const response = await sendRequest({ url, tls, method, headers, body, signal: limit.signal })
-    isAnswered = true
+    const response = await sendRequest({
+      url,
+      tls,
+      method,
+      headers,
+      body,
+      signal: controller.signal,
+    })
+    hasResponse = true
     const text = await readText(response, RESPONSE_BYTES_MAX)
-    return responseOf(response.statusCode ?? 0, response.headers, text)
+    return toAcmeResponse(response.statusCode ?? 0, response.headers, text)
   } catch (cause) {
     signal.throwIfAborted()
-    if (limit.signal.aborted) throw new AcmeError('network', `no answer from ${url.origin} in time`)
-    if (isAnswered) throw new AcmeError('response', `cannot read from ${url.origin}`, { cause })
+    if (controller.signal.aborted)
+      throw new AcmeError('network', `no answer from ${url.origin} in time`)
+    if (hasResponse) throw new AcmeError('response', `cannot read from ${url.origin}`, { cause })
     const { message } = networkError({ url, tls }, toError(cause), url.origin)
     throw new AcmeError('network', message, { cause })
   } finally {
@@ -62,47 +70,51 @@ export async function exchange(request: AcmeRequest): Promise<AcmeResponse> {
 }
 
 /** Returns the response if its status is 2xx. Otherwise throws the problem that the CA reported. */
-export function accepted(response: AcmeResponse): AcmeResponse {
+export function requireSuccess(response: AcmeResponse): AcmeResponse {
   const { status, json } = response
   if (status >= 200 && status < 300) return response
-  const facts = { status, retryAfterMs: response.retryAfterMs }
-  throw problemError(`the authority responded with ${status}`, json, facts)
+  const errorOptions = { status, retryAfterMs: response.retryAfterMs }
+  throw toAcmeError(`the authority responded with ${status}`, json, errorOptions)
 }
 
 /** Returns a value parsed from a response, or throws if it is missing or invalid. */
-export function required<Value>(value: Value | undefined, what: string): Value {
-  if (value === undefined) throw new AcmeError('response', `the authority sent no valid ${what}`)
+export function requireValid<Value>(value: Value | undefined, description: string): Value {
+  if (value === undefined)
+    throw new AcmeError('response', `the authority sent no valid ${description}`)
   return value
 }
 
 /** Parses a URL and throws unless it is HTTPS, as RFC 8555 §6.1 requires. */
-export function httpsUrl(text: string): URL {
+export function parseHttpsUrl(text: string): URL {
   const url = text.length <= URL_LENGTH_MAX && URL.canParse(text) ? new URL(text) : undefined
   if (url?.protocol === 'https:') return url
-  throw new AcmeError('response', `the authority named a URL that is not https: ${oneLine(text)}`)
+  throw new AcmeError(
+    'response',
+    `the authority named a URL that is not https: ${sanitizeLine(text)}`,
+  )
 }
 
 /** Returns the URL if it is safe to show to operators as a link, or else undefined. */
-export function pageUrl(text: unknown): string | undefined {
+export function parsePageUrl(text: unknown): string | undefined {
   const url = typeof text === 'string' && URL.canParse(text) ? new URL(text) : undefined
   const isPage = url?.protocol === 'https:' || url?.protocol === 'http:'
   return isPage && url.href.length <= URL_LENGTH_MAX ? url.href : undefined
 }
 
-function alternatesOf(links: string): string[] {
+function parseAlternateLinks(links: string): string[] {
   return [...links.matchAll(/<([^<>]*)>([^<]*)/g)].flatMap(([, url = '', parameters = '']) =>
     /;\s*rel\s*=\s*"?alternate\b/i.test(parameters) ? [url] : [],
   )
 }
 
-function responseOf(status: number, headers: IncomingHttpHeaders, text: string): AcmeResponse {
+function toAcmeResponse(status: number, headers: IncomingHttpHeaders, text: string): AcmeResponse {
   const nonce = headers['replay-nonce']
   return {
     status,
     text,
-    json: jsonOf(text),
+    json: tryParseJson(text),
     location: headers.location,
-    alternates: alternatesOf(String(headers['link'] ?? '')),
+    alternates: parseAlternateLinks(String(headers['link'] ?? '')),
     // RFC 8555 §6.5.1: clients ignore invalid values.
     nonce: typeof nonce === 'string' && /^[\w-]+$/.test(nonce) ? nonce : undefined,
     retryAfterMs: retryAfterMs(headers['retry-after'], Date.now()),

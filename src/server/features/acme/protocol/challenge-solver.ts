@@ -11,7 +11,7 @@ export interface Challenge {
 }
 
 /** Computes the TXT record value for a dns-01 challenge (RFC 8555 §8.4). */
-export function txtValueOf({ keyAuthorization }: Pick<Challenge, 'keyAuthorization'>): string {
+export function computeTxtValue({ keyAuthorization }: Pick<Challenge, 'keyAuthorization'>): string {
   return createHash('sha256').update(keyAuthorization).digest('base64url')
 }
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { readCertificate, TestAuthority } from '../../../../../test/support/certificates.ts'
-import { issuedCertificate } from './issued-certificate.ts'
+import { parseIssuedCertificate } from './issued-certificate.ts'
 
 const authority = new TestAuthority()
 const issue = (options = {}) =>
@@ -10,7 +10,7 @@ const expired = issue({ expired: true })
 
 test('parseIssuedCertificate: keeps the certificates in a chain and strips any text between them', () => {
   const text = `first\n${good.cert}\nsecond\n${authority.pem}`
-  const { chain } = issuedCertificate(text, { names: ['*.a.test'], key: good.key })
+  const { chain } = parseIssuedCertificate(text, { names: ['*.a.test'], key: good.key })
   expect(chain).toBe(good.cert + authority.pem)
 })
 
@@ -22,5 +22,5 @@ test.each([
   ['is not signed by the next', good.cert + new TestAuthority().pem, good.key, '*.a.test'],
   ['has too long a chain', good.cert + authority.pem.repeat(6), good.key, '*.a.test'],
 ])('parseIssuedCertificate: rejects a certificate that %s', (why, text, key, name) => {
-  expect(() => issuedCertificate(text, { names: [name], key })).toThrow(why)
+  expect(() => parseIssuedCertificate(text, { names: [name], key })).toThrow(why)
 })

@@ -17,42 +17,42 @@ const CHAIN_LENGTH_MAX = 6
  * Parses and validates the chain sent by the CA. Throws an AcmeError if it is not usable for
  * `names`.
  */
-export function issuedCertificate(
+export function parseIssuedCertificate(
   text: string,
   { names, key }: { readonly names: readonly string[]; readonly key: string },
 ): IssuedCertificate {
   const [leaf, ...issuers] = parseChain(text)
-  if (leaf === undefined) throw unusable('is missing')
-  if (!leaf.checkPrivateKey(createPrivateKey(key))) throw unusable('is for another key')
+  if (leaf === undefined) throw certificateError('is missing')
+  if (!leaf.checkPrivateKey(createPrivateKey(key))) throw certificateError('is for another key')
   // The split is safe: Node quotes a name that contains a comma, and escapes the comma.
   const covered = leaf.subjectAltName?.toLowerCase().split(', ') ?? []
   const missing = names.find((name) => !covered.includes(`dns:${name.toLowerCase()}`))
-  if (missing !== undefined) throw unusable(`is not for ${missing}`)
+  if (missing !== undefined) throw certificateError(`is not for ${missing}`)
   if (issuers[0] !== undefined && !leaf.verify(issuers[0].publicKey)) {
-    throw unusable('is not signed by the next one in its chain')
+    throw certificateError('is not signed by the next one in its chain')
   }
   const notAfterMs = Date.parse(leaf.validTo)
-  if (!(notAfterMs > Date.now())) throw unusable(`expired on ${leaf.validTo}`)
+  if (!(notAfterMs > Date.now())) throw certificateError(`expired on ${leaf.validTo}`)
   const chain = [leaf, ...issuers].map((certificate) => certificate.toString()).join('')
   return { chain, key, notBeforeMs: Date.parse(leaf.validFrom), notAfterMs }
 }
 
 /** Returns the common names of a chain's root, which is the issuer of its last certificate. */
-export function rootsOf(chain: string): string[] {
+export function getRootNames(chain: string): string[] {
   return [parseChain(chain).at(-1)?.toLegacyObject().issuer.CN ?? []].flat()
 }
 
 function parseChain(text: string): X509Certificate[] {
   const blocks = text.split(/(?=-----BEGIN )/).filter((block) => block.startsWith('-----BEGIN '))
-  if (blocks.length > CHAIN_LENGTH_MAX) throw unusable('has too long a chain')
+  if (blocks.length > CHAIN_LENGTH_MAX) throw certificateError('has too long a chain')
   try {
     // This also rejects a private key in the chain, as RFC 8555 §11.4 recommends.
     return blocks.map((block) => new X509Certificate(block))
   } catch {
-    throw unusable('has a chain with something other than certificates')
+    throw certificateError('has a chain with something other than certificates')
   }
 }
 
-function unusable(why: string): AcmeError {
-  return new AcmeError('certificate', `the issued certificate ${why}`)
+function certificateError(reason: string): AcmeError {
+  return new AcmeError('certificate', `the issued certificate ${reason}`)
 }

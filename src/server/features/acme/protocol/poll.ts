@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { AcmeAccount } from './acme-account.ts'
-import { required, type AcmeResponse } from './acme-transport.ts'
+import { requireValid, type AcmeResponse } from './acme-transport.ts'
 
 const FIRST_WAIT_MS = 250
 const BACKOFF_MAX_MS = 5_000
@@ -8,15 +8,15 @@ const BACKOFF_MAX_MS = 5_000
 const WAIT_MAX_MS = 10_000
 const TIMEOUT_MS = 180_000
 
-interface Poll<Resource> {
+interface PollOptions<Resource> {
   readonly url: string
   /** The resource name to use in error messages. */
-  readonly what: string
+  readonly resourceName: string
   readonly parse: (json: unknown) => Resource | undefined
   /** Whether to poll again. `retryAfterMs` is the uncapped delay that the CA requested. */
-  readonly goesOn: (resource: Resource, retryAfterMs: number) => boolean
+  readonly shouldContinue: (resource: Resource, retryAfterMs: number) => boolean
   /** The response to the request that started the operation. */
-  readonly after?: AcmeResponse | undefined
+  readonly initialResponse?: AcmeResponse | undefined
   readonly signal: AbortSignal
 }
 
@@ -26,15 +26,15 @@ interface Poll<Resource> {
  */
 export async function poll<Resource>(
   account: AcmeAccount,
-  { url, what, parse, goesOn, after, signal }: Poll<Resource>,
+  { url, resourceName, parse, shouldContinue, initialResponse, signal }: PollOptions<Resource>,
 ): Promise<Resource> {
   const deadlineMs = performance.now() + TIMEOUT_MS
-  let retryAfterMs = after?.retryAfterMs ?? 0
+  let retryAfterMs = initialResponse?.retryAfterMs ?? 0
   for (let backoffMs = FIRST_WAIT_MS; ; backoffMs = Math.min(2 * backoffMs, BACKOFF_MAX_MS)) {
     await delay(Math.max(backoffMs, Math.min(retryAfterMs, WAIT_MAX_MS)), undefined, { signal })
     const response = await account.post(url, undefined, signal)
-    const resource = required(parse(response.json), what)
+    const resource = requireValid(parse(response.json), resourceName)
     retryAfterMs = response.retryAfterMs
-    if (!goesOn(resource, retryAfterMs) || performance.now() >= deadlineMs) return resource
+    if (!shouldContinue(resource, retryAfterMs) || performance.now() >= deadlineMs) return resource
   }
 }

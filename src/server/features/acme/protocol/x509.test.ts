@@ -1,7 +1,7 @@
 import { createPublicKey, X509Certificate } from 'node:crypto'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { alpnCertificate, certificateId, der, readDer, sequence, TAG } from './x509.ts'
+import { createAlpnCertificate, certificateId, der, readDer, sequence, TAG } from './x509.ts'
 
 const hex = (text: string) => Buffer.from(text, 'hex')
 const whole = ({ tag, content }: { tag: number; content: Buffer }) => der(tag, content)
@@ -19,7 +19,7 @@ test('der: round-trips values of every length and omits a truncated value', () =
 })
 
 test('certificateId: matches the example in RFC 9773 §4.1, including its leading zero', () => {
-  const { cert } = alpnCertificate('example.com', 'proof')
+  const { cert } = createAlpnCertificate('example.com', 'proof')
   expect(certificateId(cert)).toBeUndefined()
   const [content, ...signature] = readDer(readDer(new X509Certificate(cert).raw)[0]!.content)
   const fields = readDer(content!.content).map(whole)
@@ -32,7 +32,7 @@ test('certificateId: matches the example in RFC 9773 §4.1, including its leadin
 
 test('createAlpnCertificate: creates a self-signed certificate for a single name of any length', () => {
   const name = `${'a'.repeat(63)}.${'b'.repeat(63)}.${'c'.repeat(63)}.test`
-  const { cert, key } = alpnCertificate(name, 'proof')
+  const { cert, key } = createAlpnCertificate(name, 'proof')
   const certificate = new X509Certificate(cert)
   expect(certificate.subjectAltName).toBe(`DNS:${name}`)
   expect(certificate.verify(createPublicKey(key))).toBe(true)

@@ -49,24 +49,27 @@ export function newPrivateKey(): string {
  * Creates a CSR (RFC 2986 §4) as DER. The subject is empty, because a common name is limited to 64
  * characters and RFC 8555 §7.4 does not require one.
  */
-export function certificateRequest(names: readonly string[], key: string): Buffer {
-  const extensions = der(TAG.set, sequence(alternativeNames(names)))
+export function createCsr(names: readonly string[], key: string): Buffer {
+  const extensions = der(TAG.set, sequence(encodeSubjectAltNames(names)))
   const attributes = der(0xa0, sequence(OID.extensionRequest, extensions))
   const version = der(TAG.integer, Buffer.of(0))
-  return signed(sequence(version, sequence(), publicKeyInfo(key), attributes), key)
+  return appendSignature(sequence(version, sequence(), publicKeyInfo(key), attributes), key)
 }
 
 /** Creates the self-signed certificate for a TLS-ALPN-01 challenge (RFC 8737 §3), as PEM. */
-export function alpnCertificate(
+export function createAlpnCertificate(
   name: string,
   keyAuthorization: string,
 ): { cert: string; key: string } {
   const digest = der(TAG.octetString, createHash('sha256').update(keyAuthorization).digest())
-  return selfSigned(name, sequence(OID.acmeIdentifier, CRITICAL, der(TAG.octetString, digest)))
+  return createSelfSigned(
+    name,
+    sequence(OID.acmeIdentifier, CRITICAL, der(TAG.octetString, digest)),
+  )
 }
 
 /** Creates a self-signed certificate for `name` with a new key, as PEM. */
-export function selfSigned(
+export function createSelfSigned(
   name: string,
   ...extensions: readonly Buffer[]
 ): { cert: string; key: string } {
@@ -78,12 +81,12 @@ export function selfSigned(
     der(TAG.integer, Buffer.of(1), randomBytes(15)),
     sequence(OID.ecdsaWithSha256),
     subject,
-    sequence(time(Date.now() - DAY_MS), time(Date.now() + 7 * DAY_MS)),
+    sequence(encodeTime(Date.now() - DAY_MS), encodeTime(Date.now() + 7 * DAY_MS)),
     subject,
     publicKeyInfo(key),
-    der(0xa3, sequence(alternativeNames([name]), ...extensions)),
+    der(0xa3, sequence(encodeSubjectAltNames([name]), ...extensions)),
   )
-  return { cert: new X509Certificate(signed(content, key)).toString(), key }
+  return { cert: new X509Certificate(appendSignature(content, key)).toString(), key }
 }
 
 /**
@@ -105,7 +108,7 @@ export function certificateId(chain: string): string | undefined {
   return `${keyId.toString('base64url')}.${serial.toString('base64url')}`
 }
 
-function alternativeNames(names: readonly string[]): Buffer {
+function encodeSubjectAltNames(names: readonly string[]): Buffer {
   const list = sequence(...names.map((name) => der(0x82, Buffer.from(name))))
   return sequence(OID.subjectAltName, der(TAG.octetString, list))
 }
@@ -114,14 +117,14 @@ function publicKeyInfo(key: string): Buffer {
   return createPublicKey(key).export({ type: 'spki', format: 'der' })
 }
 
-function signed(content: Buffer, key: string): Buffer {
+function appendSignature(content: Buffer, key: string): Buffer {
   const signature = sign('sha256', content, createPrivateKey(key))
   const bits = der(TAG.bitString, Buffer.of(0), signature)
   return sequence(content, sequence(OID.ecdsaWithSha256), bits)
 }
 
 /** Encodes a time. Years up to 2049 use two digits (RFC 5280 §4.1.2.5). */
-function time(dateMs: number): Buffer {
+function encodeTime(dateMs: number): Buffer {
   const text = `${new Date(dateMs).toISOString().slice(0, 19).replaceAll(/\D/g, '')}Z`
   if (text >= '2050') return der(TAG.generalizedTime, Buffer.from(text))
   return der(TAG.utcTime, Buffer.from(text.slice(2)))
@@ -133,8 +136,8 @@ function time(dateMs: number): Buffer {
 export function der(tag: number, ...parts: readonly Uint8Array[]): Buffer {
   const content = Buffer.concat(parts)
   const { length } = content
-  const long = length < 256 ? [0x81, length] : [0x82, length >> 8, length & 0xff]
-  return Buffer.concat([Buffer.of(tag, ...(length < 128 ? [length] : long)), content])
+  const longFormLength = length < 256 ? [0x81, length] : [0x82, length >> 8, length & 0xff]
+  return Buffer.concat([Buffer.of(tag, ...(length < 128 ? [length] : longFormLength)), content])
 }
 
 export function sequence(...parts: readonly Uint8Array[]): Buffer {
@@ -150,11 +153,11 @@ interface DerValue {
 export function readDer(bytes: Buffer | undefined): DerValue[] {
   const values: DerValue[] = []
   for (let rest = bytes ?? Buffer.of(); rest.length >= 2;) {
-    const first = rest.readUInt8(1)
-    const lengthBytes = first < 128 ? 0 : first - 128
+    const lengthByte = rest.readUInt8(1)
+    const lengthBytes = lengthByte < 128 ? 0 : lengthByte - 128
     const start = 2 + lengthBytes
-    if (first === 128 || lengthBytes > 3 || start > rest.length) break
-    const end = start + (lengthBytes === 0 ? first : rest.readUIntBE(2, lengthBytes))
+    if (lengthByte === 128 || lengthBytes > 3 || start > rest.length) break
+    const end = start + (lengthBytes === 0 ? lengthByte : rest.readUIntBE(2, lengthBytes))
     if (end > rest.length) break
     values.push({ tag: rest.readUInt8(0), content: rest.subarray(start, end) })
     rest = rest.subarray(end)

@@ -1,9 +1,9 @@
 import { SYSTEM_TIMERS } from '../../../../net/loop/timers.ts'
 import { describeError } from '../../../../std/errors.ts'
-import { timeText } from '../../../admin/api/schema.ts'
+import { formatTimestamp } from '../../../admin/api/schema.ts'
 import { defineCall, handler } from '../../../rpc/call.ts'
 import { gather } from '../../../rpc/gather.ts'
-import { type Page, type SortKey, pageOf } from '../../../rpc/page.ts'
+import { type Page, type SortKey, paginate } from '../../../rpc/page.ts'
 import { recordHandler } from '../../../records/record-kind.ts'
 import type { Tunnel } from '../../../tunnels/tunnel.ts'
 import {
@@ -15,28 +15,28 @@ import {
 import {
   AGENT,
   AGENT_CHANGE,
-  agentOf,
+  getAgentRecord,
   CANDIDATE,
-  candidateOf,
+  getCandidate,
   keyFingerprint,
-  sharedOf,
+  getSharedPatterns,
   splitAgentKey,
 } from '../agent-record.ts'
 import {
   type AgentDetailDocument,
   type AgentSearch,
-  type AgentSource,
+  type AgentLookup,
   type AgentsDocument,
   type ListedAgentDocument,
   AGENT_LIST_OPERATIONS,
 } from './agent-operations.ts'
 import { type AgentRow, AgentTable, type ListedState } from './agent-table.ts'
-import { agentLabels } from './agent-labels.ts'
+import { createEndpointLabels } from './agent-labels.ts'
 import { DuplicateDetector, MACHINES_CALL } from './duplicate-detector.ts'
 import { CHANGES_CALL, FeedReader } from './feed-reader.ts'
-import { OwnAgents } from './own-agents.ts'
+import { LocalAgents } from './local-agents.ts'
 import { LastSeenSaver } from './last-seen-saver.ts'
-import { LAST_SEEN, endpointOf, splitListedId } from './last-seen.ts'
+import { LAST_SEEN, getListenerEndpoint, splitListedId } from './last-seen.ts'
 
 /**
  * RPC that fetches the RTTs of the agents on one result page. RTTs change too often to be part of
@@ -52,15 +52,15 @@ const ROUND_TRIPS_CALL = defineCall<readonly unknown[], readonly (readonly [stri
  * How often each node reads the feeds in the background, and how often the oldest node saves
  * LAST_SEEN records.
  */
-const ROUND_MS = 10_000
+const SYNC_INTERVAL_MS = 10_000
 
 /** How long a search waits for the feeds, and how long a node may spend saving during shutdown. */
-const WAIT_MS = 3_000
+const READ_TIMEOUT_MS = 3_000
 
 /**
  * How stale the labels in the endpoint list may be, and how briefly the list waits for a refresh.
  */
-const LABELS_AGE_MS = 1_000
+const LABELS_AGE_MAX_MS = 1_000
 const LABELS_WAIT_MS = 100
 
 /**
@@ -81,24 +81,24 @@ const PAGE_BYTES = 256 * 1024
  * state, and the response lists the node in `missing_nodes`. Once gossip marks the node as
  * unreachable, its tunnels are treated as closed.
  */
-class AgentDirectory implements AgentSource {
+class AgentDirectory implements AgentLookup {
   readonly handlers = [
     handler(CHANGES_CALL, (cursors) => [
-      this.own.read(cursors, PAGE_BYTES / this.node.processCount),
+      this.localAgents.read(cursors, PAGE_BYTES / this.node.processCount),
     ]),
-    handler(ROUND_TRIPS_CALL, (ids) => this.own.roundTrips(ids)),
-    handler(MACHINES_CALL, (ids) => this.own.machines(ids, performance.now())),
+    handler(ROUND_TRIPS_CALL, (ids) => this.localAgents.roundTrips(ids)),
+    handler(MACHINES_CALL, (ids) => this.localAgents.machines(ids, performance.now())),
   ]
   readonly recordHandlers = [
-    recordHandler(AGENT, (key) => this.recordChanged(key)),
-    recordHandler(AGENT_CHANGE, (key) => this.recordChanged(key)),
-    recordHandler(CANDIDATE, (key) => this.recordChanged(key)),
-    recordHandler(LAST_SEEN, (key) => this.recordChanged(key)),
+    recordHandler(AGENT, (key) => this.onRecordChanged(key)),
+    recordHandler(AGENT_CHANGE, (key) => this.onRecordChanged(key)),
+    recordHandler(CANDIDATE, (key) => this.onRecordChanged(key)),
+    recordHandler(LAST_SEEN, (key) => this.onRecordChanged(key)),
   ]
   readonly endpointLabels: EndpointLabels
   private readonly node: NodeServices
   private readonly primary: PrimaryServices | undefined
-  private readonly own = new OwnAgents()
+  private readonly localAgents = new LocalAgents()
   private readonly agents: AgentTable
   private readonly feeds: FeedReader
   private readonly saver: LastSeenSaver
@@ -108,7 +108,7 @@ class AgentDirectory implements AgentSource {
   private isRunning = false
   /** Whether the last save failed. Only the first of consecutive failures is logged. */
   private isFailing = false
-  private readMs = Number.NEGATIVE_INFINITY
+  private lastReadMs = Number.NEGATIVE_INFINITY
 
   constructor(node: NodeServices, primary: PrimaryServices | undefined) {
     this.node = node
@@ -119,13 +119,13 @@ class AgentDirectory implements AgentSource {
     this.duplicates = new DuplicateDetector(node, this.agents)
     const { table, tenants } = node
     const refresh = async (): Promise<void> => {
-      if (performance.now() - this.readMs > LABELS_AGE_MS) await this.read(LABELS_WAIT_MS)
+      if (performance.now() - this.lastReadMs > LABELS_AGE_MAX_MS) await this.read(LABELS_WAIT_MS)
     }
-    this.endpointLabels = agentLabels({ agents: this.agents, table, tenants, refresh })
+    this.endpointLabels = createEndpointLabels({ agents: this.agents, table, tenants, refresh })
   }
 
   tunnelOpened(_tenantId: string, _endpointId: string, tunnel: Tunnel): () => void {
-    return this.own.opened(tunnel)
+    return this.localAgents.addTunnel(tunnel)
   }
 
   async start(): Promise<void> {
@@ -141,33 +141,37 @@ class AgentDirectory implements AgentSource {
     if (!this.isRunning) return
     this.isRunning = false
     if (!this.hasEnrolled) return
-    const endMs = performance.now() + WAIT_MS
+    const deadlineMs = performance.now() + READ_TIMEOUT_MS
     const saveAll = async (): Promise<void> => {
-      await this.read(WAIT_MS / 3)
-      while ((await this.save(0)) && performance.now() < endMs);
+      await this.read(READ_TIMEOUT_MS / 3)
+      while ((await this.save(0)) && performance.now() < deadlineMs);
     }
-    await Promise.race([saveAll(), SYSTEM_TIMERS.wait(WAIT_MS)])
+    await Promise.race([saveAll(), SYSTEM_TIMERS.wait(READ_TIMEOUT_MS)])
   }
 
   async search(search: AgentSearch): Promise<AgentsDocument> {
     await this.read()
-    const { items, ...found } = await findAgents(this.agents, search)
-    return { agents: await this.documentsOf(items), ...found, missing_nodes: this.feeds.missing }
+    const { items, ...result } = await findAgents(this.agents, search)
+    return {
+      agents: await this.toDocuments(items),
+      ...result,
+      missing_nodes: this.feeds.missingNodes,
+    }
   }
 
   async get(ids: readonly string[]): Promise<AgentDetailDocument | undefined> {
     await this.read()
-    const [found] = await this.documentsOf(ids.flatMap((id) => this.agents.get(id) ?? []))
-    return found && { ...found, missing_nodes: this.feeds.missing }
+    const [result] = await this.toDocuments(ids.flatMap((id) => this.agents.get(id) ?? []))
+    return result && { ...result, missing_nodes: this.feeds.missingNodes }
   }
 
-  private recordChanged(key: string): void {
+  private onRecordChanged(key: string): void {
     if (this.primary === undefined) return
-    const record = agentOf(this.node.records, key)
-    const candidate = candidateOf(this.node.records, key)?.agent
+    const record = getAgentRecord(this.node.records, key)
+    const candidate = getCandidate(this.node.records, key)?.agent
     const saved = this.node.records.get(LAST_SEEN, key)?.value
     this.hasEnrolled = true
-    this.agents.recordChanged(splitAgentKey(key), record, saved, candidate)
+    this.agents.updateFromRecords(splitAgentKey(key), record, saved, candidate)
     if (saved !== undefined && (record ?? candidate) === undefined) this.saver.orphans.add(key)
     else this.saver.orphans.delete(key)
   }
@@ -175,7 +179,7 @@ class AgentDirectory implements AgentSource {
   private async run(): Promise<void> {
     const { nodeId } = this.node
     for (;;) {
-      await SYSTEM_TIMERS.wait(ROUND_MS)
+      await SYSTEM_TIMERS.wait(SYNC_INTERVAL_MS)
       if (!this.isRunning) return
       await this.read()
       await this.findDuplicates()
@@ -188,17 +192,17 @@ class AgentDirectory implements AgentSource {
   private async findDuplicates(): Promise<void> {
     if (this.agents.onSeveralMachines.size === 0) return
     const { nodeId, table } = this.node
-    const silent = new Set(this.feeds.missing.map(({ id }) => id))
+    const missingIds = new Set(this.feeds.missingNodes.map(({ id }) => id))
     const nodeIds = Array.from(table.nodes())
       .filter(({ status, features }) => status === 'reachable' && features.has('copies'))
-      .flatMap(({ id }) => (silent.has(id) ? [] : id))
+      .flatMap(({ id }) => (missingIds.has(id) ? [] : id))
     await this.duplicates.check(nodeIds, this.primary?.order.firstWith('copies') === nodeId)
   }
 
-  private async read(waitMs = WAIT_MS): Promise<void> {
-    this.readMs = performance.now()
+  private async read(waitMs = READ_TIMEOUT_MS): Promise<void> {
+    this.lastReadMs = performance.now()
     await Promise.race([this.feeds.read(), SYSTEM_TIMERS.wait(waitMs)])
-    this.agents.forget(Date.now())
+    this.agents.evictExpired(Date.now())
   }
 
   /**
@@ -213,46 +217,47 @@ class AgentDirectory implements AgentSource {
       this.isFailing = false
       return hasMore
     } catch (error) {
-      const about = { reason: describeError(error) }
-      if (!this.isFailing) this.node.logger.warn('last-seen times of agents not saved; retrying', about)
+      const logFields = { reason: describeError(error) }
+      if (!this.isFailing)
+        this.node.logger.warn('last-seen times of agents not saved; retrying', logFields)
       this.isFailing = true
       return false
     }
   }
 
-  private async documentsOf(rows: readonly AgentRow[]): Promise<ListedAgentDocument[]> {
-    const silent = new Set(this.feeds.missing.map(({ id }) => id))
-    const nodeIds = nodesOf(rows).filter((id) => !silent.has(id))
-    const ids = rows.filter(({ present }) => present.length > 0).map(({ id }) => id)
+  private async toDocuments(rows: readonly AgentRow[]): Promise<ListedAgentDocument[]> {
+    const missingIds = new Set(this.feeds.missingNodes.map(({ id }) => id))
+    const nodeIds = getNodeIds(rows).filter((id) => !missingIds.has(id))
+    const ids = rows.filter(({ presences }) => presences.length > 0).map(({ id }) => id)
     const { results } = await gather(this.node.calls, nodeIds, ROUND_TRIPS_CALL, ids)
     // Sort in descending order, so that the last value per agent, which the map keeps, is its
     // lowest RTT.
     const roundTrips = new Map(results.flat().sort(([, a], [, b]) => b - a))
-    return rows.map((row) => this.documentOf(row, roundTrips.get(row.id)))
+    return rows.map((row) => this.toDocument(row, roundTrips.get(row.id)))
   }
 
-  private documentOf(row: AgentRow, rttMs: number | undefined): ListedAgentDocument {
-    const { tenantId, record, present, past } = row
+  private toDocument(row: AgentRow, rttMs: number | undefined): ListedAgentDocument {
+    const { tenantId, record, presences, lastKnown } = row
     const { version = '', platform = '', address = '', listeners = [] } = row.lastSeen ?? {}
     const waiting = record?.state === 'pending' ? record.waiting : undefined
-    const labels = row.labelsOf(listeners)
-    const seenMs = Math.max(past?.atMs ?? 0, ...present.map(({ feed }) => feed.readAtMs))
+    const labels = row.getLabels(listeners)
+    const seenMs = Math.max(lastKnown?.atMs ?? 0, ...presences.map(({ feed }) => feed.readAtMs))
     return {
       name: splitListedId(row.id).name,
       tenant_id: tenantId,
       state: row.state,
       enrollment: record && {
-        enrolled_at: timeText(record.enrolledAtMs),
+        enrolled_at: formatTimestamp(record.enrolledAtMs),
         join_key_id: record.joinKeyId,
         listen: record.listen,
-        shared: sharedOf(record),
+        shared: getSharedPatterns(record),
         labels: record.labels,
         key_fingerprint: keyFingerprint(record.publicKey),
         cause: record.state === 'pending' ? (waiting?.cause ?? 'new') : undefined,
         contested: waiting?.contested,
       },
       duplicated: row.isDuplicated,
-      last_seen: seenMs === 0 ? undefined : timeText(seenMs),
+      last_seen: seenMs === 0 ? undefined : formatTimestamp(seenMs),
       version,
       platform: waiting?.platform ?? platform,
       address: waiting?.address ?? address,
@@ -260,10 +265,10 @@ class AgentDirectory implements AgentSource {
         labels.map((label) => label.split(/=(.*)/s, 2) as [string, string]),
       ),
       rtt_ms: rttMs === undefined ? undefined : Math.round(rttMs * 10) / 10,
-      endpoints: [...new Set(listeners.map(endpointOf))],
-      endpoint_tenant_id: this.node.tenants.namespaceOf(tenantId),
-      tunnels: present.reduce((sum, { tunnels }) => sum + tunnels, 0),
-      nodes: nodesOf([row]),
+      endpoints: [...new Set(listeners.map(getListenerEndpoint))],
+      endpoint_tenant_id: this.node.tenants.getNamespace(tenantId),
+      tunnels: presences.reduce((sum, { tunnels }) => sum + tunnels, 0),
+      nodes: getNodeIds([row]),
     }
   }
 }
@@ -273,11 +278,13 @@ export const agentDirectory = defineFeature({
   build: (node, primary) => new AgentDirectory(node, primary),
 })
 
-function nodesOf(rows: readonly AgentRow[]): string[] {
-  return [...new Set(rows.flatMap(({ present }) => present.map(({ feed }) => feed.nodeId)))].sort()
+function getNodeIds(rows: readonly AgentRow[]): string[] {
+  return [
+    ...new Set(rows.flatMap(({ presences }) => presences.map(({ feed }) => feed.nodeId))),
+  ].sort()
 }
 
-interface FoundAgents extends Page<AgentRow> {
+interface AgentSearchResult extends Page<AgentRow> {
   readonly total: number
   readonly counts: Readonly<Record<ListedState, number>>
 }
@@ -285,32 +292,36 @@ interface FoundAgents extends Page<AgentRow> {
 /**
  * Returns one page of matching agents and their counts, computed in a single pass over the table.
  */
-export async function findAgents(agents: AgentTable, search: AgentSearch): Promise<FoundAgents> {
+export async function findAgents(
+  agents: AgentTable,
+  search: AgentSearch,
+): Promise<AgentSearchResult> {
   const { q = '', tenant, state, sort, limit, cursor } = search
   const words = [...new Set(q.toLowerCase().match(/\S+/g))]
-  const keyOf = (row: AgentRow): SortKey => [DIRECTIONS[sort] * seenRank(row), row.id]
+  const getKey = (row: AgentRow): SortKey => [SORT_DIRECTIONS[sort] * getLastSeenRank(row), row.id]
   const counts = { online: 0, gone: 0, pending: 0, removed: 0 }
   let total = 0
-  let first: readonly AgentRow[] = []
-  for await (const slice of agents.slices()) {
+  let topRows: readonly AgentRow[] = []
+  for await (const slice of agents.scanBatches()) {
     const matching = slice.filter(
-      ({ tenantId, text }) =>
-        (tenant === undefined || tenantId === tenant) && words.every((one) => text.includes(one)),
+      ({ tenantId, searchText }) =>
+        (tenant === undefined || tenantId === tenant) &&
+        words.every((word) => searchText.includes(word)),
     )
     for (const row of matching) counts[row.state] += 1
-    const wanted = state === 'all' ? matching : matching.filter((row) => row.state === state)
-    total += wanted.length
+    const inState = state === 'all' ? matching : matching.filter((row) => row.state === state)
+    total += inState.length
     // Keep one extra row to detect whether there is a next page.
-    first = pageOf(first.concat(wanted), { keyOf, limit: limit + 1, cursor }).items
+    topRows = paginate(topRows.concat(inState), { getKey, limit: limit + 1, cursor }).items
   }
-  return { ...pageOf(first, { keyOf, limit }), total, counts }
+  return { ...paginate(topRows, { getKey, limit }), total, counts }
 }
 
-const DIRECTIONS: Record<AgentSearch['sort'], number> = { name: 0, recent: -1, silent: 1 }
+const SORT_DIRECTIONS: Record<AgentSearch['sort'], number> = { name: 0, recent: -1, silent: 1 }
 
 /**
  * Returns an agent's last-seen time as a sort key. All online agents tie, so their order is stable.
  */
-function seenRank({ present, past }: AgentRow): number {
-  return present.length > 0 ? Number.MAX_SAFE_INTEGER : (past?.atMs ?? 0)
+function getLastSeenRank({ presences, lastKnown }: AgentRow): number {
+  return presences.length > 0 ? Number.MAX_SAFE_INTEGER : (lastKnown?.atMs ?? 0)
 }

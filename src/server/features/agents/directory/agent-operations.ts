@@ -1,4 +1,4 @@
-import { missingNode, pageCursor, pageLimit } from '../../../admin/api/members.ts'
+import { missingNode, pageCursor, pageLimit } from '../../../admin/api/property-schemas.ts'
 import { ApiError, operation } from '../../../admin/api/operation.ts'
 import {
   flag,
@@ -8,45 +8,65 @@ import {
   number,
   object,
   optional,
-  table,
+  dictionary,
   text,
   time,
-  type ValueOf,
-  word,
+  type InferValue,
+  stringEnum,
 } from '../../../admin/api/schema.ts'
 import { WAITING_CAUSES } from '../agent-record.ts'
 import { LISTED_STATES } from './agent-table.ts'
 import { listedId } from './last-seen.ts'
 
-const enrollment = object('Enrollment', "The agent's enrollment. Omitted for agents that use an ordinary token.", {
-  enrolled_at: time('When the agent enrolled.'),
-  join_key_id: text('The ID of the join key that the agent used.'),
-  listen: list('The endpoints that the agent may listen on. A trailing `*` matches any suffix.', text('')),
-  shared: list('The entries of `listen` that are shared with other agents of the same join key.', text('')),
-  labels: table('The labels assigned by the join key or by an operator.', text('')),
-  key_fingerprint: text("The fingerprint of the agent's key pair. A pending agent also prints it."),
-  cause: optional(
-    word(
-      'Why the agent is awaiting approval. `reimaged`: a new key pair requests a name that ' +
-        'is already enrolled. `forgotten`: the agent claims to have been enrolled (for ' +
-        'example, before a restore), but this cannot be verified.',
-      WAITING_CAUSES,
+const enrollment = object(
+  'Enrollment',
+  "The agent's enrollment. Omitted for agents that use an ordinary token.",
+  {
+    enrolled_at: time('When the agent enrolled.'),
+    join_key_id: text('The ID of the join key that the agent used.'),
+    listen: list(
+      'The endpoints that the agent may listen on. A trailing `*` matches any suffix.',
+      text(''),
     ),
-  ),
-  contested: optional(text('For a pending agent: a requested pattern under which another identity was listening.')),
-})
+    shared: list(
+      'The entries of `listen` that are shared with other agents of the same join key.',
+      text(''),
+    ),
+    labels: dictionary('The labels assigned by the join key or by an operator.', text('')),
+    key_fingerprint: text(
+      "The fingerprint of the agent's key pair. A pending agent also prints it.",
+    ),
+    cause: optional(
+      stringEnum(
+        'Why the agent is awaiting approval. `reimaged`: a new key pair requests a name that ' +
+          'is already enrolled. `forgotten`: the agent claims to have been enrolled (for ' +
+          'example, before a restore), but this cannot be verified.',
+        WAITING_CAUSES,
+      ),
+    ),
+    contested: optional(
+      text('For a pending agent: a requested pattern under which another identity was listening.'),
+    ),
+  },
+)
 
-const summary = {
+const agentProperties = {
   name: text('The name that the agent enrolled with or announced, or its address if it has none.'),
   tenant_id: text("The agent's tenant; empty if it has none."),
-  state: word('`pending` means awaiting approval; `gone` means that the agent has no tunnel.', LISTED_STATES),
+  state: stringEnum(
+    '`pending` means awaiting approval; `gone` means that the agent has no tunnel.',
+    LISTED_STATES,
+  ),
   enrollment: optional(enrollment),
   duplicated: flag("Whether the agent's key pair is connected from several machines at once."),
   last_seen: optional(time('When the agent last had a tunnel. Omitted if it has never connected.')),
   version: text("The agent's version. Empty if unknown, as are `platform` and `address`."),
   platform: text('The operating system and CPU architecture.'),
   address: text("The IP address of the agent's newest tunnel, as seen by the node."),
-  labels: table("The agent's own labels merged with those of its join key, which take precedence.", text('')),
+  labels: dictionary(
+    "The agent's own labels merged with those of its join key, which take precedence.",
+    text(''),
+  ),
   rtt_ms: optional(number("The lowest round-trip time across the agent's tunnels.")),
   endpoints: list('The endpoints that the agent serves or last served (at most 100).', text('')),
   endpoint_tenant_id: text('The tenant of these endpoints; empty if tenants share endpoints.'),
@@ -54,43 +74,53 @@ const summary = {
   nodes: list('The nodes that the agent is connected to.', text('')),
 }
 
-const missingNodes = list('Nodes that did not respond. Their data is missing or stale.', missingNode)
+const missingNodes = list(
+  'Nodes that did not respond. Their data is missing or stale.',
+  missingNode,
+)
 
-const agent = object('ListedAgent', 'An agent or SDK program, online or offline.', summary)
+const agent = object('ListedAgent', 'An agent or SDK program, online or offline.', agentProperties)
 
 const agents = object('Agents', "A page of the cluster's agents.", {
   agents: list('The agents.', agent),
   total: integer('The number of matching agents.'),
-  counts: object('AgentCounts', 'The number of matching agents in each state, ignoring the `state` filter.', {
-    online: integer(''),
-    gone: integer(''),
-    pending: integer(''),
-    removed: integer(''),
-  }),
+  counts: object(
+    'AgentCounts',
+    'The number of matching agents in each state, ignoring the `state` filter.',
+    {
+      online: integer(''),
+      gone: integer(''),
+      pending: integer(''),
+      removed: integer(''),
+    },
+  ),
   next: optional(text('The `cursor` for the next page. Omitted on the last page.')),
   missing_nodes: missingNodes,
 })
 
-const agentDetail = object('AgentDetail', 'The details of one agent.', { ...summary, missing_nodes: missingNodes })
+const agentDetail = object('AgentDetail', 'The details of one agent.', {
+  ...agentProperties,
+  missing_nodes: missingNodes,
+})
 
-export type ListedAgentDocument = ValueOf<typeof agent>
-export type AgentsDocument = ValueOf<typeof agents>
-export type AgentDetailDocument = ValueOf<typeof agentDetail>
+export type ListedAgentDocument = InferValue<typeof agent>
+export type AgentsDocument = InferValue<typeof agents>
+export type AgentDetailDocument = InferValue<typeof agentDetail>
 
 const STATES = [...LISTED_STATES, 'all'] as const
-const ORDERS = ['name', 'recent', 'silent'] as const
+const SORT_ORDERS = ['name', 'recent', 'silent'] as const
 
 /** The filters and paging options of an agent search. */
 export interface AgentSearch {
   readonly q?: string | undefined
   readonly tenant?: string | undefined
   readonly state: (typeof STATES)[number]
-  readonly sort: (typeof ORDERS)[number]
+  readonly sort: (typeof SORT_ORDERS)[number]
   readonly limit: number
   readonly cursor?: string | undefined
 }
 
-export interface AgentSource {
+export interface AgentLookup {
   search(search: AgentSearch): Promise<AgentsDocument>
   /** Returns the first agent that exists among the given `listedId` keys. */
   get(ids: readonly string[]): Promise<AgentDetailDocument | undefined>
@@ -101,11 +131,12 @@ const listAgents = operation({
   method: 'GET',
   path: '/agents',
   scope: 'read',
-  summary: "Lists the cluster's agents, including those that are offline, awaiting approval or removed.",
+  summary:
+    "Lists the cluster's agents, including those that are offline, awaiting approval or removed.",
   description:
     'An enrolled agent is listed until it is cleared. Agents with ordinary tokens are listed ' +
-      'under the name that they announce, and remain for `admin.remember_gone` after they ' +
-      'disconnect.',
+    'under the name that they announce, and remain for `admin.remember_gone` after they ' +
+    'disconnect.',
   query: {
     q: optional(
       mayBeEmpty(
@@ -118,13 +149,17 @@ const listAgents = operation({
       ),
     ),
     tenant: optional(mayBeEmpty(text('Only agents of this tenant.'))),
-    state: word('Only agents in this state.', STATES, 'all'),
-    sort: word('`recent`: most recently seen first; `silent`: least recently seen first.', ORDERS, 'name'),
+    state: stringEnum('Only agents in this state.', STATES, 'all'),
+    sort: stringEnum(
+      '`recent`: most recently seen first; `silent`: least recently seen first.',
+      SORT_ORDERS,
+      'name',
+    ),
     limit: pageLimit,
     cursor: pageCursor,
   },
   response: agents,
-  respond: async (source: AgentSource, { query }) => source.search(query),
+  respond: async (directory: AgentLookup, { query }) => directory.search(query),
 })
 
 const getAgent = operation({
@@ -141,12 +176,12 @@ const getAgent = operation({
     ),
   },
   response: agentDetail,
-  respond: async (source: AgentSource, { params: { name }, query: { tenant, enrolled } }) => {
+  respond: async (directory: AgentLookup, { params: { name }, query: { tenant, enrolled } }) => {
     const kinds = enrolled === undefined ? [true, false] : [enrolled]
     const ids = kinds.map((isEnrolled) => listedId({ name, tenantId: tenant, isEnrolled }))
-    const advice = 'GET /api/v1/agents lists all'
-    const found = await source.get(ids)
-    return found ?? new ApiError(404, `no agent ${JSON.stringify(name)}; ${advice}`)
+    const hint = 'GET /api/v1/agents lists all'
+    const found = await directory.get(ids)
+    return found ?? new ApiError(404, `no agent ${JSON.stringify(name)}; ${hint}`)
   },
 })
 

@@ -7,9 +7,9 @@ import { splitAgentKey } from '../agent-record.ts'
 import { findAgents } from './agent-directory.ts'
 import { AgentTable } from './agent-table.ts'
 import { CHANGES_CALL, FeedReader } from './feed-reader.ts'
-import { OwnAgents } from './own-agents.ts'
+import { LocalAgents } from './local-agents.ts'
 import { LastSeenSaver } from './last-seen-saver.ts'
-import { endpointOf, splitListedId } from './last-seen.ts'
+import { getListenerEndpoint, splitListedId } from './last-seen.ts'
 
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS
@@ -24,7 +24,7 @@ const pass = (ms: number) => vi.setSystemTime(Date.now() + ms)
 
 /** A node with two workers, and the records of enrolled agents. */
 function startNode(pageBytes = 100_000) {
-  const workers = [new OwnAgents(), new OwnAgents()]
+  const workers = [new LocalAgents(), new LocalAgents()]
   const agents = new AgentTable(HOUR_MS)
   const calls = new FakeCalls()
   const read = (cursors) => workers.map((own) => own.read(cursors, pageBytes))
@@ -34,7 +34,8 @@ function startNode(pageBytes = 100_000) {
   const records = new Map()
   const saved = new Map()
   const writes = []
-  const tell = (key) => agents.recordChanged(splitAgentKey(key), records.get(key), saved.get(key))
+  const tell = (key) =>
+    agents.updateFromRecords(splitAgentKey(key), records.get(key), saved.get(key))
   const saver = new LastSeenSaver(agents, {
     putAll: async (_kind, changes) => {
       writes.push(changes.map(([key]) => key))
@@ -57,7 +58,7 @@ function startNode(pageBytes = 100_000) {
     },
     find: async (search = {}) => {
       await feeds.read()
-      agents.forget(Date.now())
+      agents.evictExpired(Date.now())
       const found = await findAgents(agents, { state: 'all', sort: 'name', limit: 100, ...search })
       return { ...found, names: found.items.map(({ id }) => splitListedId(id).name) }
     },
@@ -72,19 +73,22 @@ function tunnel(name: string, { endpoint = name, labels = {}, isEnrolled = false
     remoteAddress: '[2001:db8::7]:4000',
     agent: { ...UNANNOUNCED, name, version: '0.3.0', labels: new Map(Object.entries(labels)) },
     grant: isEnrolled ? { agentPublicKey: 'key', subject: name } : undefined,
-    record: () => ({ connectedAtMs }),
+    stats: () => ({ connectedAtMs }),
   }
 }
 
 test('AgentTable: a disconnected agent stays listed for a while with all the endpoints it last served', async () => {
   const { workers, find } = startNode()
-  workers[0].opened(tunnel('vm', { endpoint: 'long-ago' }))()
+  workers[0].addTunnel(tunnel('vm', { endpoint: 'long-ago' }))()
   const ends = ['a', 'b', 'c'].map((endpoint, i) =>
-    workers[i % 2].opened(tunnel('vm', { endpoint })),
+    workers[i % 2].addTunnel(tunnel('vm', { endpoint })),
   )
   pass(10 * MINUTE_MS)
   const shown = async () =>
-    (await find()).items.map(({ state, lastSeen }) => [state, lastSeen.listeners.map(endpointOf)])
+    (await find()).items.map(({ state, lastSeen }) => [
+      state,
+      lastSeen.listeners.map(getListenerEndpoint),
+    ])
   expect(await shown()).toEqual([['online', ['a', 'b', 'c']]])
   for (const end of ends) end()
   pass(HOUR_MS)
@@ -95,31 +99,31 @@ test('AgentTable: a disconnected agent stays listed for a while with all the end
 
 test("AgentTable: the agents of a crashed worker count as last seen at the worker's last response", async () => {
   const { workers, find } = startNode()
-  workers[1].opened(tunnel('vm'))
+  workers[1].addTunnel(tunnel('vm'))
   pass(MINUTE_MS)
   await find()
   workers.pop()
   pass(MINUTE_MS)
   const [row] = (await find()).items
-  expect([row.state, row.past.atMs]).toEqual(['gone', START_MS + MINUTE_MS])
+  expect([row.state, row.lastKnown.atMs]).toEqual(['gone', START_MS + MINUTE_MS])
 })
 
 test("AgentTable: an agent cannot impersonate an enrolled agent's name or labels", async () => {
   const { workers, enroll, find } = startNode()
   enroll('pump', { labels: { site: 'a' } })
-  workers[0].opened(tunnel('pump', { labels: { site: 'x' } }))
+  workers[0].addTunnel(tunnel('pump', { labels: { site: 'x' } }))
   expect((await find()).items.map(({ state }) => state)).toEqual(['gone', 'online'])
-  workers[0].opened(tunnel('pump', { labels: { site: 'b', os: 'a=b' }, isEnrolled: true }))
+  workers[0].addTunnel(tunnel('pump', { labels: { site: 'b', os: 'a=b' }, isEnrolled: true }))
   const [row] = (await find({ q: 'site=a' })).items
-  expect(row.labelsOf(row.listeners)).toEqual(['site=a', 'os=a=b'])
+  expect(row.getLabels(row.listeners)).toEqual(['site=a', 'os=a=b'])
   expect(await find({ q: 'site=b' })).toMatchObject({ total: 0 })
 })
 
 test('findAgents: every search term must match some field, and each state is counted separately', async () => {
   const { workers, enroll, find } = startNode()
   enroll('acme/new', { state: 'pending', labels: { region: 'EU' } })
-  workers[0].opened(tunnel('Vm', { endpoint: 'shop', labels: { region: 'eu' } }))
-  workers[0].opened(tunnel('', { endpoint: 'wiki' }))()
+  workers[0].addTunnel(tunnel('Vm', { endpoint: 'shop', labels: { region: 'eu' } }))
+  workers[0].addTunnel(tunnel('', { endpoint: 'wiki' }))()
   const names = async (q: string) => (await find({ q })).names
   expect(await names(' ')).toEqual(['2001:db8::7', 'Vm', 'new'])
   expect(await names('region=eu')).toEqual(['Vm', 'new'])
@@ -137,7 +141,7 @@ test('findAgents: every search term must match some field, and each state is cou
 test('findAgents: paging returns each agent once and in order, across scan batches and feed pages', async () => {
   const { workers, find } = startNode()
   const names = Array.from({ length: 6_000 }, (_, i) => `vm-${(i * 7_919) % 6_000}`)
-  for (const [i, name] of names.entries()) workers[i % 2].opened(tunnel(name))
+  for (const [i, name] of names.entries()) workers[i % 2].addTunnel(tunnel(name))
   const read = []
   let cursor
   do {
@@ -150,11 +154,11 @@ test('findAgents: paging returns each agent once and in order, across scan batch
 
 test('LocalAgents: a reader misses no agent when a feed drops its disconnected agents', async () => {
   const { workers, find } = startNode()
-  workers[0].opened(tunnel('stays'))
-  const leave = workers[0].opened(tunnel('leaves'))
+  workers[0].addTunnel(tunnel('stays'))
+  const leave = workers[0].addTunnel(tunnel('leaves'))
   await find()
   leave()
-  for (let i = 0; i < 20_000; i++) workers[0].opened(tunnel(`pod-${i}`))()
+  for (let i = 0; i < 20_000; i++) workers[0].addTunnel(tunnel(`pod-${i}`))()
   const { items, names } = await find()
   expect([names, items.map(({ state }) => state)]).toEqual([
     ['leaves', 'stays'],
@@ -166,14 +170,14 @@ test('LastSeenSaver: writes once for an online agent and once for a disconnect, 
   const { workers, enroll, save, saved, writes } = startNode()
   enroll('pump')
   enroll('never-seen')
-  workers[0].opened(tunnel('ordinary'))
-  let end = workers[0].opened(tunnel('pump', { isEnrolled: true }))
+  workers[0].addTunnel(tunnel('ordinary'))
+  let end = workers[0].addTunnel(tunnel('pump', { isEnrolled: true }))
   await save()
   for (let i = 0; i < 10; i++) {
     end()
     pass(MINUTE_MS - 1)
     await save()
-    end = workers[i % 2].opened(tunnel('pump', { isEnrolled: true }))
+    end = workers[i % 2].addTunnel(tunnel('pump', { isEnrolled: true }))
     await save()
   }
   expect(writes).toEqual([['pump']])
@@ -195,7 +199,7 @@ test('LastSeenSaver: saves a large fleet in batches of 500', async () => {
   const { workers, enroll, save, writes } = startNode()
   for (let i = 0; i < 501; i++) {
     enroll(`pump-${i}`)
-    workers[0].opened(tunnel(`pump-${i}`, { isEnrolled: true }))
+    workers[0].addTunnel(tunnel(`pump-${i}`, { isEnrolled: true }))
   }
   expect([await save(), await save(), await save()]).toEqual([true, false, false])
   expect(writes.map(({ length }) => length)).toEqual([500, 1])
@@ -204,7 +208,7 @@ test('LastSeenSaver: saves a large fleet in batches of 500', async () => {
 test('AgentTable: a re-enrolled name inherits nothing from the previous agent', async () => {
   const { workers, enroll, find, save } = startNode()
   enroll('pump')
-  workers[0].opened(tunnel('pump', { isEnrolled: true }))()
+  workers[0].addTunnel(tunnel('pump', { isEnrolled: true }))()
   pass(HOUR_MS)
   await save()
   enroll('pump')
@@ -217,10 +221,10 @@ test('AgentTable: the endpoint index returns the agents that currently serve an 
     await find()
     return Array.from(agents.byEndpoint.get(endpoint), ({ id }) => splitListedId(id).name)
   }
-  const ends = ['a', 'b'].map((name) => workers[0].opened(tunnel(name, { endpoint: 'shop' })))
+  const ends = ['a', 'b'].map((name) => workers[0].addTunnel(tunnel(name, { endpoint: 'shop' })))
   expect(await owners('shop')).toEqual(['a', 'b'])
   for (const end of ends) end()
-  workers[0].opened(tunnel('a', { endpoint: 'wiki' }))
+  workers[0].addTunnel(tunnel('a', { endpoint: 'wiki' }))
   expect([await owners('shop'), await owners('wiki')]).toEqual([['b'], ['a']])
   pass(2 * HOUR_MS)
   expect(await owners('shop')).toEqual([])

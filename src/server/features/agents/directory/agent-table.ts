@@ -1,19 +1,19 @@
 import type { AgentName, AgentRecord } from '../agent-record.ts'
-import type { AgentChange } from './own-agents.ts'
+import type { AgentFeedEntry } from './local-agents.ts'
 import {
   type LastSeen,
   MERGE_WINDOW_MS,
   mergeLastSeen,
-  labelTexts,
-  claimedLabels,
-  endpointOf,
+  formatLabels,
+  getListenerLabels,
+  getListenerEndpoint,
   listedId,
   splitListedId,
 } from './last-seen.ts'
-import { SEVERAL_MACHINES, soleMachine } from './machines.ts'
+import { SEVERAL_MACHINES, summarizeMachines } from './machines.ts'
 
 /** The change feed of one process in the cluster (local-agents.ts). */
-export interface Feed {
+export interface AgentFeed {
   readonly nodeId: string
   /** When the process last responded. Its agents count as seen at that time. */
   readAtMs: number
@@ -21,7 +21,7 @@ export interface Feed {
 
 /** An agent's tunnels to one process. */
 interface Presence {
-  readonly feed: Feed
+  readonly feed: AgentFeed
   readonly tunnels: number
   readonly lastSeen: LastSeen
   readonly machine: string | undefined
@@ -32,12 +32,12 @@ export const LISTED_STATES = ['online', 'gone', 'pending', 'removed'] as const
 export type ListedState = (typeof LISTED_STATES)[number]
 
 /** The maximum number of disconnected agents with ordinary tokens to remember. */
-const GONE_MAX = 20_000
+const OFFLINE_MAX = 20_000
 
 /** The number of rows scanned per event-loop iteration, which takes a few milliseconds. */
-const SLICE = 5_000
+const SCAN_BATCH_SIZE = 5_000
 
-const NOWHERE: readonly Presence[] = []
+const NO_PRESENCES: readonly Presence[] = []
 
 /** Everything that a node knows about one agent. */
 export class AgentRow {
@@ -49,9 +49,9 @@ export class AgentRow {
   /** The record of a different key pair that is requesting this name. */
   candidate: AgentRecord | undefined
   /** One entry per process to which the agent has tunnels. Empty while the agent is offline. */
-  present = NOWHERE
+  presences = NO_PRESENCES
   /** The last known state, from closed tunnels or from the LAST_SEEN record. */
-  past: LastSeen | undefined
+  lastKnown: LastSeen | undefined
   /** `atMs` of the LAST_SEEN record, or 0 if there is none. */
   savedAtMs = 0
   /** Whether the agent's key pair is connected from several machines at once. */
@@ -59,7 +59,7 @@ export class AgentRow {
   /** A copy of `lastSeen.listeners`, by which the row is indexed. */
   listeners: readonly string[] = []
   /** The lowercase text that searches match against. `labelText` contains only the labels. */
-  text = ''
+  searchText = ''
   labelText = ''
 
   constructor(id: string) {
@@ -74,7 +74,7 @@ export class AgentRow {
    */
   get record(): AgentRecord | undefined {
     const { enrolled, candidate } = this
-    return this.present.length > 0 ? (enrolled ?? candidate) : (candidate ?? enrolled)
+    return this.presences.length > 0 ? (enrolled ?? candidate) : (candidate ?? enrolled)
   }
 
   /**
@@ -88,7 +88,7 @@ export class AgentRow {
   get state(): ListedState {
     const { state = 'approved' } = this.record ?? {}
     if (state !== 'approved') return state
-    return this.present.length > 0 ? 'online' : 'gone'
+    return this.presences.length > 0 ? 'online' : 'gone'
   }
 
   /**
@@ -96,42 +96,44 @@ export class AgentRow {
    * has never connected.
    */
   get lastSeen(): LastSeen | undefined {
-    let all: LastSeen | undefined
-    for (const { lastSeen } of this.present) all = mergeLastSeen(all, lastSeen, Infinity)
-    return all ?? this.past
+    let merged: LastSeen | undefined
+    for (const { lastSeen } of this.presences) merged = mergeLastSeen(merged, lastSeen, Infinity)
+    return merged ?? this.lastKnown
   }
 
   /**
    * Returns the labels of the join key and of the given listeners, formatted as `region=eu`. The
    * join key's labels take precedence.
    */
-  labelsOf(listeners: readonly string[]): string[] {
-    const given = this.record?.labels ?? {}
-    const labels = new Set(labelTexts(given))
+  getLabels(listeners: readonly string[]): string[] {
+    const assigned = this.record?.labels ?? {}
+    const labels = new Set(formatLabels(assigned))
     for (const listener of listeners) {
-      for (const label of claimedLabels(listener)) {
-        const isGiven = Object.hasOwn(given, label.slice(0, label.indexOf('=')))
-        if (!isGiven) labels.add(label)
+      for (const label of getListenerLabels(listener)) {
+        const isAssigned = Object.hasOwn(assigned, label.slice(0, label.indexOf('=')))
+        if (!isAssigned) labels.add(label)
       }
     }
     return [...labels]
   }
 
   /** Merges `lastSeen` into `lastKnown`, unless it predates the agent's enrollment. */
-  addPast(lastSeen: LastSeen): void {
+  mergeLastKnown(lastSeen: LastSeen): void {
     if (lastSeen.atMs < (this.record?.enrolledAtMs ?? 0)) return
-    this.past = mergeLastSeen(this.past, lastSeen, MERGE_WINDOW_MS)
+    this.lastKnown = mergeLastSeen(this.lastKnown, lastSeen, MERGE_WINDOW_MS)
   }
 
   /** Recomputes `listeners`, `searchText` and `labelText`. */
   updateSearchText(): void {
     const { version = '', platform = '', address = '', listeners = [] } = this.lastSeen ?? {}
     const { name } = splitListedId(this.id)
-    const facts = [name, this.tenantId, this.state, version, platform, address]
-    if (this.isDuplicated) facts.push('duplicated')
+    const fields = [name, this.tenantId, this.state, version, platform, address]
+    if (this.isDuplicated) fields.push('duplicated')
     this.listeners = listeners
-    this.labelText = this.labelsOf(listeners).join('\n').toLowerCase()
-    this.text = [...facts, ...listeners.map(endpointOf), this.labelText].join('\n').toLowerCase()
+    this.labelText = this.getLabels(listeners).join('\n').toLowerCase()
+    this.searchText = [...fields, ...listeners.map(getListenerEndpoint), this.labelText]
+      .join('\n')
+      .toLowerCase()
   }
 }
 
@@ -154,7 +156,7 @@ export class AgentTable {
   private readonly rememberMs: number
   private readonly rows = new Map<string, AgentRow>()
   /** The offline agents with ordinary tokens, in the order in which they went offline. */
-  private readonly gone = new Set<AgentRow>()
+  private readonly offlineRows = new Set<AgentRow>()
 
   /** `rememberMs` is how long an agent with an ordinary token stays listed while it is offline. */
   constructor(rememberMs: number) {
@@ -174,25 +176,25 @@ export class AgentTable {
    * Yields all listed rows in batches, yielding to the event loop in between so that requests are
    * not blocked.
    */
-  async *slices(): AsyncGenerator<readonly AgentRow[]> {
-    let slice: AgentRow[] = []
+  async *scanBatches(): AsyncGenerator<readonly AgentRow[]> {
+    let batch: AgentRow[] = []
     for (const row of this.rows.values()) {
-      if (!row.isListed || slice.push(row) < SLICE) continue
-      yield slice
-      slice = []
+      if (!row.isListed || batch.push(row) < SCAN_BATCH_SIZE) continue
+      yield batch
+      batch = []
       await new Promise(setImmediate)
     }
-    yield slice
+    yield batch
   }
 
   /** Updates the row of an enrolled agent after its AGENT or LAST_SEEN record has changed. */
-  recordChanged(
+  updateFromRecords(
     name: AgentName,
     record: AgentRecord | undefined,
     saved: LastSeen | undefined,
     candidate?: AgentRecord,
   ): void {
-    const row = this.rowOf(listedId({ ...name, isEnrolled: true }))
+    const row = this.getOrCreateRow(listedId({ ...name, isEnrolled: true }))
     // At startup both records are loaded before either is reported, so the second notification is
     // redundant.
     const isSame = row.enrolled === record && row.candidate === candidate
@@ -200,21 +202,22 @@ export class AgentTable {
     row.enrolled = record
     row.candidate = candidate
     row.savedAtMs = saved?.atMs ?? 0
-    if ((row.past?.atMs ?? 0) < (row.record?.enrolledAtMs ?? 0)) row.past = undefined
-    if (saved !== undefined) row.addPast(saved)
+    if ((row.lastKnown?.atMs ?? 0) < (row.record?.enrolledAtMs ?? 0)) row.lastKnown = undefined
+    if (saved !== undefined) row.mergeLastKnown(saved)
     this.reindex(row)
   }
 
   /** Applies one entry from a feed. */
-  changed(feed: Feed, change: Omit<AgentChange, 'serial'>): void {
+  applyChange(feed: AgentFeed, change: Omit<AgentFeedEntry, 'serial'>): void {
     const { id, tunnels, sighting: lastSeen, machine } = change
-    const row = this.rowOf(id)
-    const elsewhere = row.present.filter((presence) => presence.feed !== feed)
+    const row = this.getOrCreateRow(id)
+    const otherPresences = row.presences.filter((presence) => presence.feed !== feed)
     // `concat` allocates the exact length. A spread leaves spare capacity, which adds up over all
     // rows.
-    row.present = tunnels > 0 ? elsewhere.concat({ feed, tunnels, lastSeen, machine }) : elsewhere
-    if (tunnels === 0) row.addPast(lastSeen)
-    if (soleMachine(row.present.map((presence) => presence.machine)) === SEVERAL_MACHINES) {
+    row.presences =
+      tunnels > 0 ? otherPresences.concat({ feed, tunnels, lastSeen, machine }) : otherPresences
+    if (tunnels === 0) row.mergeLastKnown(lastSeen)
+    if (summarizeMachines(row.presences.map((presence) => presence.machine)) === SEVERAL_MACHINES) {
       this.onSeveralMachines.add(row)
     } else if (this.onSeveralMachines.delete(row)) row.isDuplicated = false
     this.reindex(row)
@@ -230,22 +233,22 @@ export class AgentTable {
    * Marks all of a feed's tunnels as closed, because its process has exited or its node is
    * unreachable.
    */
-  feedEnded(feed: Feed): void {
-    for (const { id, present } of this.rows.values()) {
-      const seen = present.find((presence) => presence.feed === feed)?.lastSeen
+  closeFeed(feed: AgentFeed): void {
+    for (const { id, presences } of this.rows.values()) {
+      const seen = presences.find((presence) => presence.feed === feed)?.lastSeen
       if (seen === undefined) continue
-      this.changed(feed, { id, tunnels: 0, sighting: { ...seen, atMs: feed.readAtMs } })
+      this.applyChange(feed, { id, tunnels: 0, sighting: { ...seen, atMs: feed.readAtMs } })
     }
   }
 
   /** Drops the agents with ordinary tokens that have been offline for longer than `rememberMs`. */
-  forget(nowMs: number): void {
-    for (const row of this.gone) {
-      if (nowMs - (row.past?.atMs ?? 0) > this.rememberMs) this.drop(row)
+  evictExpired(nowMs: number): void {
+    for (const row of this.offlineRows) {
+      if (nowMs - (row.lastKnown?.atMs ?? 0) > this.rememberMs) this.drop(row)
     }
   }
 
-  private rowOf(id: string): AgentRow {
+  private getOrCreateRow(id: string): AgentRow {
     const row = this.rows.get(id) ?? new AgentRow(id)
     this.rows.set(id, row)
     return row
@@ -255,21 +258,22 @@ export class AgentTable {
   private reindex(row: AgentRow): void {
     this.unindex(row)
     row.updateSearchText()
-    for (const listener of row.listeners) this.byEndpoint.add(endpointOf(listener), row)
-    this.gone.delete(row)
-    if (row.record !== undefined || row.present.length > 0) return
+    for (const listener of row.listeners) this.byEndpoint.add(getListenerEndpoint(listener), row)
+    this.offlineRows.delete(row)
+    if (row.record !== undefined || row.presences.length > 0) return
     if (row.isEnrolled) return this.drop(row)
-    this.gone.add(row)
-    if (this.gone.size > GONE_MAX) this.drop(this.gone.values().next().value as AgentRow)
+    this.offlineRows.add(row)
+    if (this.offlineRows.size > OFFLINE_MAX)
+      this.drop(this.offlineRows.values().next().value as AgentRow)
   }
 
   private unindex(row: AgentRow): void {
-    for (const listener of row.listeners) this.byEndpoint.delete(endpointOf(listener), row)
+    for (const listener of row.listeners) this.byEndpoint.delete(getListenerEndpoint(listener), row)
   }
 
   private drop(row: AgentRow): void {
     this.unindex(row)
-    this.gone.delete(row)
+    this.offlineRows.delete(row)
     this.rows.delete(row.id)
   }
 }
@@ -281,20 +285,21 @@ class EndpointIndex {
   private readonly rows = new Map<string, AgentRow | Set<AgentRow>>()
 
   get(endpointId: string): Iterable<AgentRow> {
-    const known = this.rows.get(endpointId)
-    if (known === undefined) return []
-    return known instanceof Set ? known : [known]
+    const existing = this.rows.get(endpointId)
+    if (existing === undefined) return []
+    return existing instanceof Set ? existing : [existing]
   }
 
   add(endpointId: string, row: AgentRow): void {
-    const known = this.rows.get(endpointId) ?? row
-    if (known instanceof Set) known.add(row)
-    else this.rows.set(endpointId, known === row ? row : new Set([known, row]))
+    const existing = this.rows.get(endpointId) ?? row
+    if (existing instanceof Set) existing.add(row)
+    else this.rows.set(endpointId, existing === row ? row : new Set([existing, row]))
   }
 
   delete(endpointId: string, row: AgentRow): void {
-    const known = this.rows.get(endpointId)
-    const isLast = known instanceof Set ? known.delete(row) && known.size === 0 : known === row
+    const existing = this.rows.get(endpointId)
+    const isLast =
+      existing instanceof Set ? existing.delete(row) && existing.size === 0 : existing === row
     if (isLast) this.rows.delete(endpointId)
   }
 }

@@ -3,7 +3,7 @@ import { EventBus } from '../../../events/event-bus.ts'
 import { AgentTable } from './agent-table.ts'
 import { DuplicateDetector } from './duplicate-detector.ts'
 import { listedId } from './last-seen.ts'
-import { OwnAgents } from './own-agents.ts'
+import { LocalAgents } from './local-agents.ts'
 
 const ID = listedId({ name: 'pump-1', tenantId: 'acme', isEnrolled: true })
 
@@ -23,23 +23,23 @@ function tunnelOf({ machine, address = '192.0.2.1', open = 100, quiet = 1, isSta
 
 /** Nodes of one process each, as one of them sees them. */
 function cluster(size) {
-  const nodes = Array.from({ length: size }, () => ({ own: new OwnAgents(), cursors: {} }))
+  const nodes = Array.from({ length: size }, () => ({ own: new LocalAgents(), cursors: {} }))
   const [agents, events, raised] = [new AgentTable(0), new EventBus('n1'), []]
   events.subscribe(({ tenantId, subject, data }) => raised.push({ tenantId, subject, ...data }))
   const calls = { call: async (index, _, ids) => nodes[index].own.machines(ids, performance.now()) }
   const logger = { child: () => ({ warn() {} }) }
   const detector = new DuplicateDetector({ calls, events, logger }, agents)
-  agents.recordChanged({ name: 'pump-1', tenantId: 'acme' }, { state: 'approved', labels: {} })
+  agents.updateFromRecords({ name: 'pump-1', tenantId: 'acme' }, { state: 'approved', labels: {} })
   const round = async (reports = true) => {
     for (const node of nodes) {
       const { feedId, changes } = node.own.read(node.cursors, 1e6)
-      for (const change of changes) agents.changed(node, change)
+      for (const change of changes) agents.applyChange(node, change)
       if (changes.length > 0) node.cursors[feedId] = changes.at(-1).serial
     }
     await detector.check(Object.keys(nodes), reports)
     return agents.get(ID).isDuplicated
   }
-  return { open: (at, tunnel) => nodes[at % size].own.opened(tunnel), round, raised }
+  return { open: (at, tunnel) => nodes[at % size].own.addTunnel(tunnel), round, raised }
 }
 
 const OTHER = '192.0.2.2'

@@ -6,7 +6,7 @@ import type { NodeServices } from '../../feature.ts'
 import { agentKey } from '../agent-record.ts'
 import type { AgentRow, AgentTable } from './agent-table.ts'
 import { splitListedId } from './last-seen.ts'
-import { areApart, type MachineSpan } from './machines.ts'
+import { areDifferentMachines, type MachineSpan } from './machines.ts'
 
 /**
  * RPC that asks each process of a node which machines the given agents (`listedId`) connect from.
@@ -21,10 +21,10 @@ export const MACHINES_CALL = defineCall<readonly unknown[], readonly MachineSpan
  * How long two machines must be active at the same time to count as duplicates. This allows a
  * replacement machine to start a little early.
  */
-const TOGETHER_MS = 15_000
+const OVERLAP_MIN_MS = 15_000
 
 /** The number of agents per RPC. */
-const BATCH = 100
+const BATCH_SIZE = 100
 const REPORTED_MAX = 10_000
 
 /**
@@ -57,24 +57,24 @@ export class DuplicateDetector {
    * Marks duplicated agents in the table, and emits events for them if `shouldReport` is set. Never
    * rejects.
    */
-  async check(nodeIds: readonly string[], reports: boolean): Promise<void> {
+  async check(nodeIds: readonly string[], shouldReport: boolean): Promise<void> {
     const suspects = [...this.agents.onSeveralMachines]
-    for (let at = 0; at < suspects.length; at += BATCH) {
-      const rows = suspects.slice(at, at + BATCH)
+    for (let offset = 0; offset < suspects.length; offset += BATCH_SIZE) {
+      const rows = suspects.slice(offset, offset + BATCH_SIZE)
       const ids = rows.map(({ id }) => id)
       const spans = (await gather(this.node.calls, nodeIds, MACHINES_CALL, ids)).results.flat()
       for (const row of rows) {
         // A known duplicate stays marked while its tunnels move to other nodes.
-        const togetherMs = row.isDuplicated ? Number.NEGATIVE_INFINITY : TOGETHER_MS
-        const own = spans.filter(({ id }) => id === row.id)
-        const pair = pairOf(own, togetherMs)
+        const overlapMs = row.isDuplicated ? Number.NEGATIVE_INFINITY : OVERLAP_MIN_MS
+        const agentSpans = spans.filter(({ id }) => id === row.id)
+        const pair = findOverlappingPair(agentSpans, overlapMs)
         this.agents.markDuplicated(row, pair !== undefined)
-        if (pair !== undefined && reports) this.report(row, pair)
+        if (pair !== undefined && shouldReport) this.report(row, pair)
       }
     }
   }
 
-  private report({ id }: AgentRow, [older, newer]: Pair): void {
+  private report({ id }: AgentRow, [older, newer]: MachinePair): void {
     if (!this.reported.isNew(id, performance.now())) return
     const { tenantId, name } = splitListedId(id)
     const data = { address: newer.address, other_address: older.address }
@@ -87,18 +87,21 @@ export class DuplicateDetector {
   }
 }
 
-type Pair = readonly [older: MachineSpan, newer: MachineSpan]
+type MachinePair = readonly [older: MachineSpan, newer: MachineSpan]
 
 /** Finds two machines that were active at the same time for at least `overlapMs`. */
-function pairOf(spans: readonly MachineSpan[], togetherMs: number): Pair | undefined {
+function findOverlappingPair(
+  spans: readonly MachineSpan[],
+  overlapMs: number,
+): MachinePair | undefined {
   const byAge = spans.toSorted((a, b) => b.openForMs - a.openForMs)
   for (const [index, older] of byAge.entries()) {
     const newer = byAge
       .slice(index + 1)
       .find(
         ({ machine, openForMs, quietForMs }) =>
-          areApart(machine, older.machine) &&
-          openForMs - Math.max(quietForMs, older.quietForMs) >= togetherMs,
+          areDifferentMachines(machine, older.machine) &&
+          openForMs - Math.max(quietForMs, older.quietForMs) >= overlapMs,
       )
     if (newer !== undefined) return [older, newer]
   }

@@ -3,8 +3,8 @@ import { describeError } from '../../../../std/errors.ts'
 import { isObject } from '../../../../std/shape.ts'
 import { type Calls, defineCall } from '../../../rpc/call.ts'
 import { type MissingNode, reachableIds } from '../../../rpc/gather.ts'
-import type { AgentTable, Feed } from './agent-table.ts'
-import type { FeedPage, FeedCursors } from './own-agents.ts'
+import type { AgentTable, AgentFeed } from './agent-table.ts'
+import type { FeedPage, FeedCursors } from './local-agents.ts'
 import { LAST_SEEN } from './last-seen.ts'
 
 /** RPC that fetches the agent changes from each process of a node. */
@@ -22,7 +22,7 @@ const PAGES_MAX = 1_000
 
 interface NodeFeeds {
   readonly nodeId: string
-  readonly feeds: Map<string, Feed & { serial: number }>
+  readonly feeds: Map<string, AgentFeed & { serial: number }>
   /** The read in flight, if any. */
   reading: Promise<void> | undefined
   /** Why the node's feeds are not up to date; undefined if they are. */
@@ -49,7 +49,7 @@ export class FeedReader {
   }
 
   /** The reachable nodes whose last read failed, or whose first read is still in progress. */
-  get missing(): MissingNode[] {
+  get missingNodes(): MissingNode[] {
     return [...this.nodes].flatMap(([id, { error }]) => (error === undefined ? [] : { id, error }))
   }
 
@@ -61,7 +61,7 @@ export class FeedReader {
     const ids = reachableIds(this.cluster)
     for (const [id, node] of this.nodes) {
       if (ids.includes(id) || node.reading !== undefined) continue
-      for (const feed of node.feeds.values()) this.agents.feedEnded(feed)
+      for (const feed of node.feeds.values()) this.agents.closeFeed(feed)
       this.nodes.delete(id)
     }
     await Promise.all(ids.map(async (id) => this.readNode(id)))
@@ -86,7 +86,7 @@ export class FeedReader {
     for (let count = 0; count < PAGES_MAX; count++) {
       const cursors = Object.fromEntries(Array.from(feeds, ([id, { serial }]) => [id, serial]))
       const pages = await this.calls.call(nodeId, CHANGES_CALL, cursors)
-      for (const page of pages) this.take(node, page)
+      for (const page of pages) this.applyPage(node, page)
       if (pages.some(({ hasMore }) => hasMore)) {
         // An RPC to the local node does no I/O, so without this the loop would block the event
         // loop.
@@ -97,19 +97,19 @@ export class FeedReader {
       // replacement feed would briefly appear offline.
       for (const [id, feed] of feeds) {
         if (pages.some(({ feedId }) => feedId === id)) continue
-        this.agents.feedEnded(feed)
+        this.agents.closeFeed(feed)
         feeds.delete(id)
       }
       return
     }
   }
 
-  private take({ nodeId, feeds }: NodeFeeds, { feedId, changes }: FeedPage): void {
+  private applyPage({ nodeId, feeds }: NodeFeeds, { feedId, changes }: FeedPage): void {
     const feed = feeds.get(feedId) ?? { nodeId, serial: 0, readAtMs: 0 }
     feeds.set(feedId, feed)
     feed.readAtMs = Date.now()
     for (const change of changes) {
-      if (LAST_SEEN.parse(change.sighting) !== undefined) this.agents.changed(feed, change)
+      if (LAST_SEEN.parse(change.sighting) !== undefined) this.agents.applyChange(feed, change)
       feed.serial = change.serial
     }
   }

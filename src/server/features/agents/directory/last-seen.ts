@@ -1,4 +1,4 @@
-import { shaped } from '../../../../std/shape.ts'
+import { shapeValidator } from '../../../../std/shape.ts'
 import { defineRecordKind } from '../../../records/record-kind.ts'
 import type { AgentName } from '../agent-record.ts'
 
@@ -33,7 +33,7 @@ const LISTENERS_BYTES_MAX = 24 * 1024
  */
 export const MERGE_WINDOW_MS = 60_000
 
-const parseShape = shaped({
+const parseShape = shapeValidator({
   atMs: 'integer',
   version: 'text',
   platform: 'text',
@@ -81,39 +81,41 @@ export function splitListedId(id: string): ListedName {
  * merged.
  */
 export function mergeLastSeen(
-  one: LastSeen | undefined,
-  other: LastSeen,
+  current: LastSeen | undefined,
+  incoming: LastSeen,
   withinMs: number,
 ): LastSeen {
-  if (one === undefined) return other
-  const [earlier, later] = one.atMs > other.atMs ? [other, one] : [one, other]
-  const addsNone = earlier.listeners.every((listener) => later.listeners.includes(listener))
-  if (addsNone || later.atMs - earlier.atMs > withinMs) return later
-  return { ...later, listeners: listenerList([...earlier.listeners, ...later.listeners]) }
+  if (current === undefined) return incoming
+  const [earlier, later] = current.atMs > incoming.atMs ? [incoming, current] : [current, incoming]
+  const hasNoExtraListeners = earlier.listeners.every((listener) =>
+    later.listeners.includes(listener),
+  )
+  if (hasNoExtraListeners || later.atMs - earlier.atMs > withinMs) return later
+  return { ...later, listeners: normalizeListeners([...earlier.listeners, ...later.listeners]) }
 }
 
 /** Sorts and deduplicates listeners, and truncates the list to fit in a record. */
-export function listenerList(listeners: Iterable<string>): string[] {
+export function normalizeListeners(listeners: Iterable<string>): string[] {
   let bytes = 0
-  const first = [...new Set(listeners)].sort().slice(0, LISTENERS_MAX)
-  return first.filter((listener) => (bytes += Buffer.byteLength(listener)) < LISTENERS_BYTES_MAX)
+  const sorted = [...new Set(listeners)].sort().slice(0, LISTENERS_MAX)
+  return sorted.filter((listener) => (bytes += Buffer.byteLength(listener)) < LISTENERS_BYTES_MAX)
 }
 
-export function listenerText(endpointId: string, labels: Labels): string {
-  return [endpointId, ...labelTexts(labels)].join('\n')
+export function encodeListener(endpointId: string, labels: Labels): string {
+  return [endpointId, ...formatLabels(labels)].join('\n')
 }
 
-export function endpointOf(listener: string): string {
+export function getListenerEndpoint(listener: string): string {
   const end = listener.indexOf('\n')
   return end === -1 ? listener : listener.slice(0, end)
 }
 
-export function claimedLabels(listener: string): string[] {
+export function getListenerLabels(listener: string): string[] {
   return listener.split('\n').slice(1)
 }
 
 /** Formats labels the way users write and search for them: `region=eu`. */
-export function labelTexts(labels: Labels): string[] {
+export function formatLabels(labels: Labels): string[] {
   return Object.entries(labels).map(([key, value]) => `${key}=${value}`)
 }
 

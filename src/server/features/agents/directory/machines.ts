@@ -20,7 +20,7 @@ export const SEVERAL_MACHINES = '*'
  * undefined for an ordinary token, and for a token issued by a 0.3.0 node, which does not say
  * whether the agent sent an ID.
  */
-export function machineOf(claimed: string | undefined, address: string): string | undefined {
+export function getMachineId(claimed: string | undefined, address: string): string | undefined {
   return claimed === '' ? `at ${address}` : claimed
 }
 
@@ -28,15 +28,15 @@ export function machineOf(claimed: string | undefined, address: string): string 
  * Whether two IDs refer to different machines. Agents append `--` and a suffix for their directory.
  * 0.3.0 agents do not, and may run alongside a newer agent during an upgrade.
  */
-export function areApart(one: string, other: string): boolean {
-  return one !== other && !one.startsWith(`${other}--`) && !other.startsWith(`${one}--`)
+export function areDifferentMachines(a: string, b: string): boolean {
+  return a !== b && !a.startsWith(`${b}--`) && !b.startsWith(`${a}--`)
 }
 
 /**
  * Returns the single machine in the list, SEVERAL_MACHINES if they differ, or undefined if none is
  * known.
  */
-export function soleMachine(machines: readonly (string | undefined)[]): string | undefined {
-  const known = machines.filter((machine) => machine !== undefined)
-  return known.every((machine) => machine === known[0]) ? known[0] : SEVERAL_MACHINES
+export function summarizeMachines(machines: readonly (string | undefined)[]): string | undefined {
+  const machineIds = machines.filter((machine) => machine !== undefined)
+  return machineIds.every((machine) => machine === machineIds[0]) ? machineIds[0] : SEVERAL_MACHINES
 }

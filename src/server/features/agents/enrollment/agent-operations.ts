@@ -1,17 +1,17 @@
 import { DAY_MS } from '../../../../std/duration.ts'
-import { WRITTEN } from '../../../admin/api/members.ts'
-import { ApiError, olderNodeError, operation } from '../../../admin/api/operation.ts'
+import { WRITE_RESULT_PROPERTIES } from '../../../admin/api/property-schemas.ts'
+import { ApiError, checkPeersSupport, operation } from '../../../admin/api/operation.ts'
 import {
   list,
   mayBeEmpty,
-  type MembersOf,
+  type InferProperties,
   nonEmpty,
   object,
   optional,
-  table,
+  dictionary,
   text,
 } from '../../../admin/api/schema.ts'
-import type { Written } from '../../../records/record-backend.ts'
+import type { WriteResult } from '../../../records/record-backend.ts'
 import { RecordError, type RecordErrorCode } from '../../../records/record-set.ts'
 import type { NodeServices } from '../../feature.ts'
 import {
@@ -19,25 +19,25 @@ import {
   AGENT_CHANGE,
   agentKey,
   type AgentName,
-  agentOf,
+  getAgentRecord,
   type AgentRecord,
   CANDIDATE,
-  candidateOf,
+  getCandidate,
   keyFingerprint,
   splitAgentKey,
-  STEPS,
+  VERSION_STEPS,
 } from '../agent-record.ts'
 import { overlapRefusal } from './admission.ts'
-import { CLEARED, JOIN_KEY, listenOf } from './join-key.ts'
+import { CLEARED, JOIN_KEY, expandListenPatterns } from './join-key.ts'
 import { ENROLL, ENROLL_TIMEOUT_MS, hasDurableStorage } from './registrar.ts'
-import { enrollmentId, type Roster } from './roster.ts'
-import { mistakeInTerms } from './terms.ts'
+import { enrollmentId, type AgentIndex } from './agent-index.ts'
+import { validateAgentAttributes } from './agent-attributes.ts'
 
-const UNDECIDED = new Set<RecordErrorCode>(['minority', 'not-confirmed'])
+const NO_QUORUM_CODES = new Set<RecordErrorCode>(['minority', 'not-confirmed'])
 
-interface Source {
+interface EnrollmentContext {
   readonly node: NodeServices
-  readonly roster: Roster
+  readonly agentIndex: AgentIndex
 }
 
 const AGENT_PARAMETERS = {
@@ -45,7 +45,11 @@ const AGENT_PARAMETERS = {
   query: { tenant: mayBeEmpty(text("The agent's tenant.", { default: '' })) },
 }
 
-const changed = object('ChangedAgent', 'The change takes effect on all nodes.', WRITTEN)
+const changeResult = object(
+  'ChangedAgent',
+  'The change takes effect on all nodes.',
+  WRITE_RESULT_PROPERTIES,
+)
 
 const approveAgent = operation({
   id: 'approveAgent',
@@ -58,16 +62,22 @@ const approveAgent = operation({
   query: {
     ...AGENT_PARAMETERS.query,
     key_fingerprint: optional(
-      nonEmpty(text('Approve only this key pair; any other results in 409. Required for a forgotten agent.')),
+      nonEmpty(
+        text(
+          'Approve only this key pair; any other results in 409. Required for a forgotten agent.',
+        ),
+      ),
     ),
   },
-  response: changed,
-  respond: async ({ node }: Source, { params: { name }, query }) =>
+  response: changeResult,
+  respond: async ({ node }: EnrollmentContext, { params: { name }, query }) =>
     approve(node, agentKey({ tenantId: query.tenant, name }), query.key_fingerprint),
 })
 
-const TERMS = {
-  labels: optional(mayBeEmpty(table('Replaces the labels assigned to the agent.', text('The label value.')))),
+const CHANGE_PROPERTIES = {
+  labels: optional(
+    mayBeEmpty(dictionary('Replaces the labels assigned to the agent.', text('The label value.'))),
+  ),
   listen: optional(
     nonEmpty(
       list(
@@ -87,14 +97,20 @@ const changeAgent = operation({
   summary: 'Changes the labels or the endpoints of an enrolled agent.',
   description:
     "Within 2 s, all nodes close the agent's tunnels that `listen` no longer permits. " +
-      'Endpoints that belong to another agent are rejected with 409, unless their join key ' +
-      'shares them.',
+    'Endpoints that belong to another agent are rejected with 409, unless their join key ' +
+    'shares them.',
   ...AGENT_PARAMETERS,
-  body: object('AgentChange', 'The properties to change. Omitted properties keep their values.', TERMS),
+  body: object(
+    'AgentChange',
+    'The properties to change. Omitted properties keep their values.',
+    CHANGE_PROPERTIES,
+  ),
   auditFields: ({ listen }) => (listen === undefined ? {} : { listen: listen.join(' ') }),
-  response: changed,
-  respond: async (source: Source, { params: { name }, query: { tenant: tenantId }, body }) =>
-    change(source, { tenantId, name }, body),
+  response: changeResult,
+  respond: async (
+    context: EnrollmentContext,
+    { params: { name }, query: { tenant: tenantId }, body },
+  ) => applyChange(context, { tenantId, name }, body),
 })
 
 const removeAgent = operation({
@@ -105,10 +121,10 @@ const removeAgent = operation({
   summary: "Revokes an enrolled agent's access.",
   description:
     "Within 2 s, all nodes close the agent's tunnels. They reject its name and its key pair " +
-      'until the agent is cleared.',
+    'until the agent is cleared.',
   ...AGENT_PARAMETERS,
-  response: changed,
-  respond: async ({ node }: Source, { params: { name }, query: { tenant: tenantId } }) =>
+  response: changeResult,
+  respond: async ({ node }: EnrollmentContext, { params: { name }, query: { tenant: tenantId } }) =>
     remove(node, agentKey({ tenantId, name })),
 })
 
@@ -120,11 +136,11 @@ const clearAgent = operation({
   summary: 'Deletes an enrolled agent, so that its name and its key pair can enroll again.',
   description:
     "The agent's tunnels are closed. Its join key use is not refunded. Without a quorum, the " +
-      'agent is only removed and a warning is returned; if it was already removed, the status ' +
-      'is 503.',
+    'agent is only removed and a warning is returned; if it was already removed, the status ' +
+    'is 503.',
   ...AGENT_PARAMETERS,
-  response: changed,
-  respond: async ({ node }: Source, { params: { name }, query: { tenant: tenantId } }) =>
+  response: changeResult,
+  respond: async ({ node }: EnrollmentContext, { params: { name }, query: { tenant: tenantId } }) =>
     clearOrRemove(node, agentKey({ tenantId, name })),
 })
 
@@ -133,23 +149,23 @@ export const AGENT_OPERATIONS = [approveAgent, changeAgent, removeAgent, clearAg
 async function approve(node: NodeServices, key: string, fingerprint: string | undefined) {
   const { records, config } = node
   const { value: enrolled, swap } = await records.readForSwap(AGENT, key)
-  const candidate = candidateOf(records, key)?.agent
+  const candidate = getCandidate(records, key)?.agent
   const agent = candidate ?? enrolled
-  if (agent === undefined) return notEnrolled(key)
-  if (agent.state === 'removed') return wasRemoved(key)
+  if (agent === undefined) return notEnrolledError(key)
+  if (agent.state === 'removed') return removedError(key)
   // A forgotten agent has presented no join key. Require the fingerprint, so that a script which
   // approves all pending agents cannot let in an unauthenticated client.
   if (agent.waiting?.cause === 'forgotten' && fingerprint === undefined) {
-    const advice = "approve it with the key fingerprint from the agent's log"
-    return new ApiError(409, `nothing proves that ${key} was enrolled before; ${advice}`)
+    const hint = "approve it with the key fingerprint from the agent's log"
+    return new ApiError(409, `nothing proves that ${key} was enrolled before; ${hint}`)
   }
-  const own = keyFingerprint(agent.publicKey)
-  if ((fingerprint ?? own) !== own)
-    return new ApiError(409, `${key} has the key fingerprint ${own}`)
+  const actualFingerprint = keyFingerprint(agent.publicKey)
+  if ((fingerprint ?? actualFingerprint) !== actualFingerprint)
+    return new ApiError(409, `${key} has the key fingerprint ${actualFingerprint}`)
   if (candidate !== undefined) return approveCandidate(node, key, candidate)
   if (agent.state === 'approved') return { durable: hasDurableStorage(config) }
   const value = { ...agent, state: 'approved', waiting: undefined } as const
-  return (await swap({ value, step: STEPS.approve })) ?? changedMeanwhile(key)
+  return (await swap({ value, step: VERSION_STEPS.approve })) ?? conflictError(key)
 }
 
 /**
@@ -159,45 +175,53 @@ async function approve(node: NodeServices, key: string, fingerprint: string | un
 async function approveCandidate(node: NodeServices, key: string, agent: AgentRecord) {
   const { publicKey, waiting } = agent
   const { name } = splitAgentKey(key)
-  const applicant = { name, publicKey, address: waiting?.address ?? '', approved: key }
-  const outcome = await node.calls.call(node.nodeId, ENROLL, applicant, ENROLL_TIMEOUT_MS)
+  const request = { name, publicKey, address: waiting?.address ?? '', approved: key }
+  const outcome = await node.calls.call(node.nodeId, ENROLL, request, ENROLL_TIMEOUT_MS)
   if ('error' in outcome) return new ApiError(outcome.status === 503 ? 503 : 409, outcome.error)
   if (outcome.key === key) return { durable: hasDurableStorage(node.config) }
   return new ApiError(409, `its key pair is enrolled as ${outcome.key}`)
 }
 
-async function change({ node, roster }: Source, name: AgentName, terms: MembersOf<typeof TERMS>) {
+async function applyChange(
+  { node, agentIndex }: EnrollmentContext,
+  name: AgentName,
+  changes: InferProperties<typeof CHANGE_PROPERTIES>,
+) {
   const { records } = node
   const key = agentKey(name)
-  if (terms.labels === undefined && terms.listen === undefined) {
+  if (changes.labels === undefined && changes.listen === undefined) {
     return new ApiError(400, 'nothing to change: give labels, listen or both')
   }
-  const patterns = terms.listen && [...new Set(listenOf({ listen: terms.listen }, name.name))]
-  const mistake = mistakeInTerms({ ...terms, listen: patterns }, name.tenantId)
-  if (mistake !== undefined) return new ApiError(400, mistake)
-  const older = olderNodeError(node.table, 'changes-agents', 'changes of agents')
-  if (older !== undefined) return older
+  const patterns = changes.listen && [
+    ...new Set(expandListenPatterns({ listen: changes.listen }, name.name)),
+  ]
+  const validationError = validateAgentAttributes({ ...changes, listen: patterns }, name.tenantId)
+  if (validationError !== undefined) return new ApiError(400, validationError)
+  const versionError = checkPeersSupport(node.table, 'changes-agents', 'changes of agents')
+  if (versionError !== undefined) return versionError
   const { swap } = await records.readForSwap(AGENT_CHANGE, key)
-  const agent = agentOf(records, key)
-  if (agent === undefined) return notEnrolled(key)
-  if (agent.state === 'removed') return wasRemoved(key)
-  const [labels, listen] = [terms.labels ?? agent.labels, patterns ?? agent.listen]
+  const agent = getAgentRecord(records, key)
+  if (agent === undefined) return notEnrolledError(key)
+  if (agent.state === 'removed') return removedError(key)
+  const [labels, listen] = [changes.labels ?? agent.labels, patterns ?? agent.listen]
   const added = listen.filter((pattern) => !agent.listen.includes(pattern))
-  const overlap = overlapRefusal(roster, { key, agent: { ...agent, listen: added } })
+  const overlap = overlapRefusal(agentIndex, { key, agent: { ...agent, listen: added } })
   if (overlap !== undefined) return new ApiError(overlap.status, overlap.error)
   const value = { labels, listen, enrolledAtMs: agent.enrolledAtMs }
-  return (await swap({ value })) ?? changedMeanwhile(key)
+  return (await swap({ value })) ?? conflictError(key)
 }
 
 /**
  * Removes an agent. This is a plain write, so it works without a quorum and without the
  * coordinator.
  */
-async function remove({ records }: NodeServices, key: string): Promise<Written | ApiError> {
+async function remove({ records }: NodeServices, key: string): Promise<WriteResult | ApiError> {
   const put = async (agent: AgentRecord) =>
-    records.putAll(AGENT, [[key, { value: { ...agent, state: 'removed' }, step: STEPS.remove }]])
-  const known = records.get(AGENT, key)?.value
-  const written = known && (await put(known))
+    records.putAll(AGENT, [
+      [key, { value: { ...agent, state: 'removed' }, step: VERSION_STEPS.remove }],
+    ])
+  const localAgent = records.get(AGENT, key)?.value
+  const written = localAgent && (await put(localAgent))
   // Fetch the latest record, since this node may have missed an enrollment or re-enrollment.
   await records.readForSwap(AGENT, key, 'best-effort').catch((error: unknown) => {
     if (written === undefined) throw error
@@ -207,21 +231,21 @@ async function remove({ records }: NodeServices, key: string): Promise<Written |
     return agent.state === 'removed' && written !== undefined ? written : put(agent)
   }
   // A forgotten agent's claims are unverified, so its removal reserves no endpoints.
-  const forgotten = candidateOf(records, key)?.agent
-  return written ?? (forgotten ? put({ ...forgotten, listen: [] }) : notEnrolled(key))
+  const forgotten = getCandidate(records, key)?.agent
+  return written ?? (forgotten ? put({ ...forgotten, listen: [] }) : notEnrolledError(key))
 }
 
 /**
  * Clears an agent, falling back to removing it. Clearing also revokes access, and that part needs
  * no quorum.
  */
-async function clearOrRemove(node: NodeServices, key: string): Promise<Written | ApiError> {
+async function clearOrRemove(node: NodeServices, key: string): Promise<WriteResult | ApiError> {
   try {
     return await clear(node, key)
   } catch (error) {
-    const isUndecided = error instanceof RecordError && UNDECIDED.has(error.code)
+    const lacksQuorum = error instanceof RecordError && NO_QUORUM_CODES.has(error.code)
     const state = node.records.get(AGENT, key)?.value.state ?? 'removed'
-    if (!isUndecided || state === 'removed') throw error
+    if (!lacksQuorum || state === 'removed') throw error
     const removed = await remove(node, key)
     if (removed instanceof ApiError) return removed
     const warning = `${key} is removed, but its name is not free; clear it again later`
@@ -230,19 +254,19 @@ async function clearOrRemove(node: NodeServices, key: string): Promise<Written |
 }
 
 /** Clears an agent. This frees its name and undoes a removal, so both writes need a quorum. */
-async function clear({ records }: NodeServices, key: string): Promise<Written | ApiError> {
+async function clear({ records }: NodeServices, key: string): Promise<WriteResult | ApiError> {
   const { value: agent, nowMs, swap } = await records.readForSwap(AGENT, key)
   if (agent === undefined) {
-    return records.get(CANDIDATE, key) ? records.delete(CANDIDATE, key) : notEnrolled(key)
+    return records.get(CANDIDATE, key) ? records.delete(CANDIDATE, key) : notEnrolledError(key)
   }
   const { joinKeyId } = agent
-  const endMs = Math.max(nowMs, records.get(JOIN_KEY, joinKeyId)?.value.endsAtMs ?? 0)
+  const joinKeyExpiresAtMs = Math.max(nowMs, records.get(JOIN_KEY, joinKeyId)?.value.endsAtMs ?? 0)
   // Write CLEARED first, so that a crash between the two writes cannot refund a join key use. The
   // marker outlives the join key by a day.
-  const mark = { value: { joinKeyId }, expiresAtMs: endMs + DAY_MS }
-  const marked = await records.compareAndSet(CLEARED, enrollmentId({ key, agent }), () => mark)
-  const cleared = marked && (await swap({ step: STEPS.clear }))
-  if (cleared === undefined) return changedMeanwhile(key)
+  const marker = { value: { joinKeyId }, expiresAtMs: joinKeyExpiresAtMs + DAY_MS }
+  const marked = await records.compareAndSet(CLEARED, enrollmentId({ key, agent }), () => marker)
+  const cleared = marked && (await swap({ step: VERSION_STEPS.clear }))
+  if (cleared === undefined) return conflictError(key)
   // The leftover records have no effect, so failing to delete them does not fail the operation.
   for (const kind of [AGENT_CHANGE, CANDIDATE]) {
     if (records.has(kind, key)) await records.delete(kind, key).catch(() => {})
@@ -250,14 +274,14 @@ async function clear({ records }: NodeServices, key: string): Promise<Written | 
   return cleared
 }
 
-function wasRemoved(key: string): ApiError {
+function removedError(key: string): ApiError {
   return new ApiError(409, `${key} was removed; clear it, and let it enroll again`)
 }
 
-function changedMeanwhile(key: string): ApiError {
+function conflictError(key: string): ApiError {
   return new ApiError(409, `${key} was changed at the same time; try again`)
 }
 
-function notEnrolled(key: string): ApiError {
+function notEnrolledError(key: string): ApiError {
   return new ApiError(404, `no agent is enrolled as ${JSON.stringify(key)}`)
 }

@@ -1,15 +1,15 @@
 import type { Verdict } from '../../../../auth/jwt-verifier.ts'
 import { unverifiedClaims } from '../../../../net/http/token-claims.ts'
 import { agentKey, splitAgentKey } from '../agent-record.ts'
-import type { Enrolled, Roster } from './roster.ts'
+import type { EnrolledAgent, AgentIndex } from './agent-index.ts'
 import type { Signer, SigningKeys } from './signing-keys.ts'
 
 /**
  * The fixed prefix of every agent token's header. Its length is a multiple of 3, so its base64url
  * encoding does not depend on what follows, and tokens can be recognized without decoding.
  */
-const HEADER_START = '{"typ":"piko-agent+jwt",'
-const TOKEN_START = Buffer.from(HEADER_START).toString('base64url')
+const HEADER_PREFIX = '{"typ":"piko-agent+jwt",'
+const TOKEN_PREFIX = Buffer.from(HEADER_PREFIX).toString('base64url')
 const HEADER = /^\{"typ":"piko-agent\+jwt","alg":"HS256","kid":"(\w+)"\}$/
 
 interface AgentClaims extends Readonly<Record<string, unknown>> {
@@ -25,7 +25,7 @@ interface AgentClaims extends Readonly<Record<string, unknown>> {
   }
 }
 
-interface TokenTerms {
+interface TokenOptions {
   readonly nowMs: number
   readonly lifetimeMs: number
   /** The machine ID, or '' if the agent sent none. */
@@ -33,10 +33,10 @@ interface TokenTerms {
 }
 
 /** Signs a JWT (RFC 7519) for an enrolled agent. It is only accepted on upstream ports. */
-export function makeAgentToken(
-  { key, agent }: Enrolled,
+export function signAgentToken(
+  { key, agent }: EnrolledAgent,
   signer: Signer,
-  { nowMs, lifetimeMs, machine }: TokenTerms,
+  { nowMs, lifetimeMs, machine }: TokenOptions,
 ): string {
   const { tenantId, name } = splitAgentKey(key)
   const tenant = tenantId !== '' && { tenant_id: tenantId }
@@ -46,9 +46,9 @@ export function makeAgentToken(
     exp: Math.ceil((nowMs + lifetimeMs) / 1_000),
     piko: { listen: agent.listen, ...tenant, public_key: agent.publicKey, machine },
   }
-  const parts = [`${HEADER_START}"alg":"HS256","kid":"${signer.id}"}`, JSON.stringify(claims)]
-  const text = parts.map((part) => Buffer.from(part).toString('base64url')).join('.')
-  return `${text}.${signer.sign(text)}`
+  const parts = [`${HEADER_PREFIX}"alg":"HS256","kid":"${signer.id}"}`, JSON.stringify(claims)]
+  const signingInput = parts.map((part) => Buffer.from(part).toString('base64url')).join('.')
+  return `${signingInput}.${signer.sign(signingInput)}`
 }
 
 /**
@@ -64,10 +64,10 @@ const TOO_EARLY: Verdict = { refused: 'early-token' }
  */
 export function verifyAgentToken(
   token: string,
-  { keys, roster }: { readonly keys: SigningKeys; readonly roster: Roster },
+  { keys, agentIndex }: { readonly keys: SigningKeys; readonly agentIndex: AgentIndex },
   nowMs: number,
 ): Verdict | undefined {
-  if (!token.startsWith(TOKEN_START)) return undefined
+  if (!token.startsWith(TOKEN_PREFIX)) return undefined
   const [header = '', payload = '', ...rest] = token.split('.')
   const keyId = HEADER.exec(Buffer.from(header, 'base64url').toString())?.[1] ?? ''
   const isSigned = keys.verify(keyId, `${header}.${payload}`, rest.join('.'))
@@ -75,9 +75,9 @@ export function verifyAgentToken(
   const { sub, iat, exp, piko } = unverifiedClaims(token) as AgentClaims
   if (exp * 1_000 <= nowMs) return { refused: 'expired-token' }
   const key = agentKey({ tenantId: piko.tenant_id ?? '', name: sub })
-  const agent = roster.get(key)
+  const agent = agentIndex.get(key)
   if (agent?.publicKey !== piko.public_key || agent.state === 'pending') return TOO_EARLY
-  if (roster.isRevoked({ key, agent })) return { refused: 'revoked-token' }
+  if (agentIndex.isRevoked({ key, agent })) return { refused: 'revoked-token' }
   return {
     listen: agent.listen,
     connect: [],

@@ -31,8 +31,8 @@ export class EndpointClaims {
   }
 
   delete(pattern: string): void {
-    const left = (this.counts.get(pattern) ?? 0) - 1
-    if (left > 0) return void this.counts.set(pattern, left)
+    const remaining = (this.counts.get(pattern) ?? 0) - 1
+    if (remaining > 0) return void this.counts.set(pattern, remaining)
     this.counts.delete(pattern)
     this.unsorted.delete(pattern)
   }
@@ -50,30 +50,32 @@ export class EndpointClaims {
    */
   private hasPrefix(prefix: string): boolean {
     this.sort()
-    const at = this.positionOf(prefix)
+    const index = this.lowerBound(prefix)
     for (;;) {
-      const found = this.sorted[at]
-      if (found?.startsWith(prefix) !== true) return false
-      if (this.counts.has(found)) return true
-      this.sorted.splice(at, 1)
+      const candidate = this.sorted[index]
+      if (candidate?.startsWith(prefix) !== true) return false
+      if (this.counts.has(candidate)) return true
+      this.sorted.splice(index, 1)
     }
   }
 
   private sort(): void {
     if (this.unsorted.size > INSERTS_MAX) {
-      const kept = this.sorted.filter((one) => this.counts.has(one) && !this.unsorted.has(one))
+      const kept = this.sorted.filter(
+        (existing) => this.counts.has(existing) && !this.unsorted.has(existing),
+      )
       this.sorted = [...kept, ...this.unsorted].sort()
     } else {
       for (const pattern of this.unsorted) {
-        const at = this.positionOf(pattern)
-        if (this.sorted[at] !== pattern) this.sorted.splice(at, 0, pattern)
+        const index = this.lowerBound(pattern)
+        if (this.sorted[index] !== pattern) this.sorted.splice(index, 0, pattern)
       }
     }
     this.unsorted.clear()
   }
 
   /** Returns the index of the first pattern that is not less than `text`. */
-  private positionOf(text: string): number {
+  private lowerBound(text: string): number {
     let [low, high] = [0, this.sorted.length]
     while (low < high) {
       const middle = (low + high) >>> 1

@@ -1,7 +1,7 @@
-import { shaped } from '../../../../std/shape.ts'
+import { shapeValidator } from '../../../../std/shape.ts'
 import { defineCall, textBody } from '../../../rpc/call.ts'
 import { gather, reachableIds } from '../../../rpc/gather.ts'
-import { eventId } from '../../../events/event-bus.ts'
+import { deriveEventId } from '../../../events/event-bus.ts'
 import { defineRecordKind } from '../../../records/record-kind.ts'
 import { RecordError } from '../../../records/record-set.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
@@ -10,14 +10,14 @@ import {
   agentKey,
   type AgentRecord,
   CANDIDATE,
-  candidateOf,
+  getCandidate,
   keyFingerprint,
   splitAgentKey,
-  STEPS,
+  VERSION_STEPS,
 } from '../agent-record.ts'
-import { admit, type Admitted, type Applicant, type Refusal } from './admission.ts'
-import { CLEARED, findJoinKey, joinKeyId, reenrollOf } from './join-key.ts'
-import { type Enrolled, enrollmentId, type Roster } from './roster.ts'
+import { admit, type Admission, type EnrollmentRequest, type Refusal } from './admission.ts'
+import { CLEARED, findJoinKey, joinKeyId, getReenrollPolicy } from './join-key.ts'
+import { type EnrolledAgent, enrollmentId, type AgentIndex } from './agent-index.ts'
 import { ServedEndpoints } from './served-endpoints.ts'
 import { WaitingList } from './waiting-list.ts'
 
@@ -31,7 +31,7 @@ export const IS_ONLINE = defineCall<string, boolean>({
 })
 
 /** An accepted enrollment. It counts as applied once its AGENT record has been written. */
-interface Entry extends Enrolled {
+interface LedgerEntry extends EnrolledAgent {
   readonly address: string
   /** For a re-imaged device: the public key being replaced. */
   readonly replaces?: string | undefined
@@ -40,20 +40,22 @@ interface Entry extends Enrolled {
 }
 
 /** The ledger's value: the most recently accepted enrollments, and the node that decided them. */
-interface Batch {
+interface LedgerBatch {
   readonly nodeId: string
-  readonly entries: readonly Entry[]
+  readonly entries: readonly LedgerEntry[]
 }
 
-const parseBatch = shaped({ nodeId: 'text', entries: 'list' })
-const parseEntry = shaped({ key: 'text', agent: 'object', address: 'text' })
+const parseBatch = shapeValidator({ nodeId: 'text', entries: 'list' })
+const parseEntry = shapeValidator({ key: 'text', agent: 'object', address: 'text' })
 
 /** The ledger, which is a single record with the key `last`. */
-export const ENROLLMENT_LEDGER = defineRecordKind<Batch>({
+export const ENROLLMENT_LEDGER = defineRecordKind<LedgerBatch>({
   name: 'enrollment-ledger',
   parse: (value) => {
-    const isValid = parseBatch(value)?.entries.every((one) => AGENT.parse(parseEntry(one)?.agent))
-    return isValid === true ? (value as Batch) : undefined
+    const isValid = parseBatch(value)?.entries.every((entry) =>
+      AGENT.parse(parseEntry(entry)?.agent),
+    )
+    return isValid === true ? (value as LedgerBatch) : undefined
   },
   budget: 1,
 })
@@ -64,13 +66,13 @@ export const ENROLLMENT_LEDGER = defineRecordKind<Batch>({
  * written again. An entry that expires unapplied is harmless, because its agent was never told that
  * it is enrolled.
  */
-const KEPT_MS = 3_600_000
+const BATCH_TTL_MS = 3_600_000
 /**
  * A batch accepts no more entries once it reaches this size, so that it always fits in a record.
  */
 const BATCH_BYTES = 32_768
 /** How many times `enroll` attempts the compare-and-set before giving up. */
-const ROUNDS_MAX = 5
+const ATTEMPTS_MAX = 5
 
 /**
  * One element per decided request, in order: its refusal, or undefined if the agent is enrolled.
@@ -78,7 +80,7 @@ const ROUNDS_MAX = 5
 type Outcomes = readonly (Refusal | undefined)[]
 
 /** Undefined if the key pair is already enrolled. */
-type Decision = Admitted | Refusal | undefined
+type Decision = Admission | Refusal | undefined
 
 /**
  * Decides enrollments so that no name, endpoint or join key use is ever granted twice.
@@ -103,15 +105,15 @@ type Decision = Admitted | Refusal | undefined
 export class EnrollmentLedger {
   private readonly node: NodeServices
   private readonly primary: PrimaryServices
-  private readonly roster: Roster
-  private readonly served: ServedEndpoints
+  private readonly agentIndex: AgentIndex
+  private readonly servedEndpoints: ServedEndpoints
   private readonly waitingList: WaitingList
 
-  constructor(node: NodeServices, primary: PrimaryServices, roster: Roster) {
+  constructor(node: NodeServices, primary: PrimaryServices, agentIndex: AgentIndex) {
     this.node = node
     this.primary = primary
-    this.roster = roster
-    this.served = new ServedEndpoints(node.table, roster)
+    this.agentIndex = agentIndex
+    this.servedEndpoints = new ServedEndpoints(node.table, agentIndex)
     this.waitingList = new WaitingList(node)
   }
 
@@ -119,13 +121,15 @@ export class EnrollmentLedger {
    * Returns the refusal for a request that is already on the waiting list and needs no new decision
    * yet.
    */
-  recall(applicant: Applicant): Refusal | undefined {
-    const { name, receipt, approved } = applicant
-    const tenantIds = [this.joinKeyOf(applicant)?.tenantId, receipt?.tenant_id]
+  getPendingRefusal(request: EnrollmentRequest): Refusal | undefined {
+    const { name, receipt, approved } = request
+    const tenantIds = [this.getJoinKey(request)?.tenantId, receipt?.tenant_id]
     const keys = tenantIds.flatMap((id) =>
       id === undefined ? [] : agentKey({ tenantId: id, name }),
     )
-    return approved === undefined ? this.waitingList.recall(applicant, keys, Date.now()) : undefined
+    return approved === undefined
+      ? this.waitingList.getPendingRefusal(request, keys, Date.now())
+      : undefined
   }
 
   /**
@@ -133,21 +137,21 @@ export class EnrollmentLedger {
    * records of the accepted ones are written. Rejects if a write or an RPC fails, or if other nodes
    * keep winning the swap; a batch that is already in the ledger then still takes effect.
    */
-  async enroll(applicants: readonly Applicant[]): Promise<Outcomes> {
+  async enroll(requests: readonly EnrollmentRequest[]): Promise<Outcomes> {
     const { records, nodeId } = this.node
-    for (let round = 0; round < ROUNDS_MAX; round++) {
-      const gone = await this.goneOf(applicants)
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      const offlineKeys = await this.findOfflineKeys(requests)
       const ledger = await records.readForSwap(ENROLLMENT_LEDGER, 'last')
       const { value: last, nowMs } = ledger
-      if (last?.nodeId !== nodeId) await this.catchUpWithOlder()
-      await this.finish(last?.entries ?? [])
-      if (last?.entries.some((entry) => this.isUnfinished(entry)) === true) continue
-      const { decisions, entries } = this.decide(applicants, gone, nowMs)
-      if (entries.length === 0) return this.outcomesOf(applicants, decisions, nowMs)
-      const batch = { value: { nodeId, entries }, expiresAtMs: nowMs + KEPT_MS }
+      if (last?.nodeId !== nodeId) await this.syncFromOlderNodes()
+      await this.applyEntries(last?.entries ?? [])
+      if (last?.entries.some((entry) => this.isUnapplied(entry)) === true) continue
+      const { decisions, entries } = this.decide(requests, offlineKeys, nowMs)
+      if (entries.length === 0) return this.toOutcomes(requests, decisions, nowMs)
+      const batch = { value: { nodeId, entries }, expiresAtMs: nowMs + BATCH_TTL_MS }
       if ((await ledger.swap(batch)) === undefined) continue
-      await this.finish(entries)
-      return this.outcomesOf(applicants, decisions, nowMs)
+      await this.applyEntries(entries)
+      return this.toOutcomes(requests, decisions, nowMs)
     }
     throw new RecordError('not-confirmed', 'another node enrolls agents at the same time')
   }
@@ -156,77 +160,85 @@ export class EnrollmentLedger {
    * Among the agents that the requests might replace, returns the public keys of those with no
    * tunnel.
    */
-  private async goneOf(applicants: readonly Applicant[]): Promise<ReadonlySet<string>> {
+  private async findOfflineKeys(
+    requests: readonly EnrollmentRequest[],
+  ): Promise<ReadonlySet<string>> {
     const { calls, table } = this.node
-    const gone = new Set<string>()
-    const check = async (applicant: Applicant): Promise<void> => {
-      const joinKey = this.joinKeyOf(applicant)
-      const mayReplace = joinKey !== undefined && reenrollOf(joinKey) !== 'never'
-      const asked = mayReplace ? agentKey({ ...joinKey, name: applicant.name }) : ''
-      const { publicKey } = this.roster.get(applicant.approved ?? asked) ?? {}
+    const offlineKeys = new Set<string>()
+    const check = async (request: EnrollmentRequest): Promise<void> => {
+      const joinKey = this.getJoinKey(request)
+      const mayReplace = joinKey !== undefined && getReenrollPolicy(joinKey) !== 'never'
+      const requestedKey = mayReplace ? agentKey({ ...joinKey, name: request.name }) : ''
+      const { publicKey } = this.agentIndex.get(request.approved ?? requestedKey) ?? {}
       if (publicKey === undefined) return
       const { results, missing } = await gather(calls, reachableIds(table), IS_ONLINE, publicKey)
-      if (missing.length === 0 && !results.includes(true)) gone.add(publicKey)
+      if (missing.length === 0 && !results.includes(true)) offlineKeys.add(publicKey)
     }
-    await Promise.all(applicants.map(check))
-    return gone
+    await Promise.all(requests.map(check))
+    return offlineKeys
   }
 
   /**
    * Runs `admit` on each request in turn. A key pair that is already enrolled needs no new entry.
    */
-  private decide(applicants: readonly Applicant[], gone: ReadonlySet<string>, nowMs: number) {
-    const { roster } = this
-    const facts = this.factsAt(gone, nowMs)
+  private decide(
+    requests: readonly EnrollmentRequest[],
+    offlineKeys: ReadonlySet<string>,
+    nowMs: number,
+  ) {
+    const { agentIndex } = this
+    const context = this.buildAdmissionContext(offlineKeys, nowMs)
     const decisions: Decision[] = []
-    const entries: Entry[] = []
-    const before = new Map<string, AgentRecord | undefined>()
+    const entries: LedgerEntry[] = []
+    const previousAgents = new Map<string, AgentRecord | undefined>()
     let byteLength = 0
-    for (const applicant of applicants) {
+    for (const request of requests) {
       if (byteLength >= BATCH_BYTES) break
       const decision: Decision =
-        roster.withPublicKey(applicant.publicKey) === undefined
-          ? admit(applicant, { ...facts, joinKey: this.joinKeyOf(applicant) })
+        agentIndex.findByPublicKey(request.publicKey) === undefined
+          ? admit(request, { ...context, joinKey: this.getJoinKey(request) })
           : undefined
       decisions.push(decision)
       if (decision === undefined || 'error' in decision || decision.isCandidate === true) continue
       const { key, agent, replaces } = decision
-      const { address, joinKeyHash } = applicant
+      const { address, joinKeyHash } = request
       const presented =
-        replaces && (joinKeyHash ? joinKeyId(joinKeyHash) : facts.candidateOf(key)?.presented)
+        replaces && (joinKeyHash ? joinKeyId(joinKeyHash) : context.getCandidate(key)?.presented)
       entries.push({ key, agent, address, ...(replaces && { replaces, presented }) })
       byteLength += Buffer.byteLength(JSON.stringify(entries.at(-1)))
       // Add the agent to the index temporarily, so that later requests in this batch see it. This
       // is rolled back below; the agent is added for real when its record is written.
-      before.set(key, roster.get(key))
-      roster.set(key, agent)
+      previousAgents.set(key, agentIndex.get(key))
+      agentIndex.set(key, agent)
     }
-    for (const [key, agent] of before) roster.set(key, agent)
+    for (const [key, agent] of previousAgents) agentIndex.set(key, agent)
     return { decisions, entries }
   }
 
-  private factsAt(gone: ReadonlySet<string>, nowMs: number) {
-    const { roster, served } = this
+  private buildAdmissionContext(offlineKeys: ReadonlySet<string>, nowMs: number) {
+    const { agentIndex, servedEndpoints } = this
     const { records, tenants, config } = this.node
     let cleared: ReadonlySet<string | undefined> | undefined
     return {
-      roster,
+      agentIndex,
       nowMs,
-      usesOf: roster.usesOfJoinKeys(records),
-      candidateOf: (key: string) => candidateOf(records, key),
-      candidateWith: (publicKey: string) => {
-        const own = records.list(CANDIDATE).find(({ value }) => value.agent.publicKey === publicKey)
-        return own && candidateOf(records, own.key)
+      countUses: agentIndex.createUseCounter(records),
+      getCandidate: (key: string) => getCandidate(records, key),
+      findCandidateByPublicKey: (publicKey: string) => {
+        const match = records
+          .list(CANDIDATE)
+          .find(({ value }) => value.agent.publicKey === publicKey)
+        return match && getCandidate(records, match.key)
       },
-      contestOf: (applicant: Enrolled) => served.contestOf(applicant, nowMs),
-      isGone: (publicKey: string) => gone.has(publicKey),
+      findConflict: (request: EnrolledAgent) => servedEndpoints.findConflict(request, nowMs),
+      isOffline: (publicKey: string) => offlineKeys.has(publicKey),
       isCleared: (publicKey: string) => {
         cleared ??= new Set(records.list(CLEARED).map(({ key }) => key.split(' ')[2]))
         return cleared.has(publicKey)
       },
-      tenantOf: (id: string) => {
+      findTenant: (id: string) => {
         const isKnown = id === '' ? config.upstream.tenants.length === 0 : tenants.get(id)
-        return isKnown ? { incarnation: tenants.incarnationOf(id) } : undefined
+        return isKnown ? { incarnation: tenants.getIncarnation(id) } : undefined
       },
     }
   }
@@ -235,8 +247,8 @@ export class EnrollmentLedger {
    * Converts decisions to outcomes. Candidates are added to the waiting list one at a time, so that
    * its limits are enforced for each.
    */
-  private async outcomesOf(
-    applicants: readonly Applicant[],
+  private async toOutcomes(
+    requests: readonly EnrollmentRequest[],
     decisions: readonly Decision[],
     nowMs: number,
   ): Promise<Outcomes> {
@@ -244,7 +256,8 @@ export class EnrollmentLedger {
     for (const [i, decision] of decisions.entries()) {
       if (decision === undefined || 'error' in decision) outcomes.push(decision)
       else if (decision.isCandidate !== true) outcomes.push(undefined)
-      else outcomes.push(await this.waitingList.add(applicants[i] as Applicant, decision, nowMs))
+      else
+        outcomes.push(await this.waitingList.add(requests[i] as EnrollmentRequest, decision, nowMs))
     }
     return outcomes
   }
@@ -253,7 +266,7 @@ export class EnrollmentLedger {
    * Returns the request's join key, or undefined if it is unknown or its tenant was deleted or
    * replaced.
    */
-  private joinKeyOf({ joinKeyHash = '' }: Applicant) {
+  private getJoinKey({ joinKeyHash = '' }: EnrollmentRequest) {
     const { records, tenants } = this.node
     const key = findJoinKey(records, joinKeyHash)
     if (key === undefined || key.tenantId === '') return key
@@ -266,35 +279,41 @@ export class EnrollmentLedger {
    * recreated, even if the clock has just jumped past the expiry of its CLEARED marker. Nor must an
    * agent of a deleted tenant.
    */
-  private isUnfinished(entry: Entry): boolean {
+  private isUnapplied(entry: LedgerEntry): boolean {
     const { records, tenants } = this.node
     const {
       key,
-      agent: { tenantIncarnation: own },
+      agent: { tenantIncarnation: incarnation },
       replaces,
     } = entry
     if (records.has(CLEARED, enrollmentId(entry))) return false
-    if (own !== undefined && tenants.incarnationOf(splitAgentKey(key).tenantId) !== own)
+    if (
+      incarnation !== undefined &&
+      tenants.getIncarnation(splitAgentKey(key).tenantId) !== incarnation
+    )
       return false
-    const held = this.roster.get(key)
-    return held?.publicKey === replaces && held?.state !== 'removed'
+    const current = this.agentIndex.get(key)
+    return current?.publicKey === replaces && current?.state !== 'removed'
   }
 
   /** Writes the missing AGENT records. The node whose write succeeds reports the enrollment. */
-  private async finish(entries: readonly Entry[]): Promise<void> {
+  private async applyEntries(entries: readonly LedgerEntry[]): Promise<void> {
     const { records } = this.node
-    const write = async (entry: Entry): Promise<void> => {
+    const write = async (entry: LedgerEntry): Promise<void> => {
       const { key, agent, replaces } = entry
-      const change = { value: agent, step: replaces === undefined ? undefined : STEPS.reenroll }
-      const create = () => (this.isUnfinished(entry) ? change : undefined)
+      const change = {
+        value: agent,
+        step: replaces === undefined ? undefined : VERSION_STEPS.reenroll,
+      }
+      const create = () => (this.isUnapplied(entry) ? change : undefined)
       if ((await records.compareAndSet(AGENT, key, create)) === undefined) return
       this.report(entry)
       if (records.get(CANDIDATE, key) !== undefined) await records.delete(CANDIDATE, key)
     }
-    await Promise.all(entries.filter((entry) => this.isUnfinished(entry)).map(write))
+    await Promise.all(entries.filter((entry) => this.isUnapplied(entry)).map(write))
   }
 
-  private report(entry: Entry): void {
+  private report(entry: LedgerEntry): void {
     const { events, logger } = this.node
     const { key, agent, address, replaces, presented: id = agent.joinKeyId } = entry
     const { tenantId, name: subject } = splitAgentKey(key)
@@ -306,18 +325,18 @@ export class EnrollmentLedger {
       key_fingerprint: keyFingerprint(agent.publicKey),
       ...(agent.waiting?.contested !== undefined && { contested: agent.waiting.contested }),
     }
-    events.emit({ type, subject, tenantId, data, id: eventId(type, enrollmentId(entry)) })
-    const about = { agent: key, 'join-key-id': id, 'client-ip': address }
+    events.emit({ type, subject, tenantId, data, id: deriveEventId(type, enrollmentId(entry)) })
+    const logFields = { agent: key, 'join-key-id': id, 'client-ip': address }
     const log = logger.child('enrollment')
-    if (replaces === undefined) log.info('agent enrolled', about)
-    else log.warn('agent enrolled again with a new key pair', about)
+    if (replaces === undefined) log.info('agent enrolled', logFields)
+    else log.warn('agent enrolled again with a new key pair', logFields)
   }
 
   /**
    * Syncs records from nodes older than 0.4.0. They enroll without a quorum, so they may be the
    * only nodes that know some of their agents.
    */
-  private async catchUpWithOlder(): Promise<void> {
+  private async syncFromOlderNodes(): Promise<void> {
     const { records, table } = this.node
     if (this.primary.database !== undefined) return
     const isOlder = (id: string) => table.node(id)?.features.has('votes') === false

@@ -15,10 +15,10 @@ import {
   AGENT,
   AGENT_CHANGE,
   agentKey,
-  agentOf,
+  getAgentRecord,
   type AgentRecord,
   CANDIDATE,
-  enrolledAgentOf,
+  getEnrolledAgent,
 } from '../agent-record.ts'
 import { AGENT_OPERATIONS } from './agent-operations.ts'
 import { verifyAgentToken } from './agent-token.ts'
@@ -26,12 +26,12 @@ import { JOIN_KEY_OPERATIONS } from './join-key-operations.ts'
 import { CLEARED, JOIN_KEY } from './join-key.ts'
 import { ENROLLMENT_LEDGER, IS_ONLINE } from './enrollment-ledger.ts'
 import { Registrar } from './registrar.ts'
-import { Roster } from './roster.ts'
+import { AgentIndex } from './agent-index.ts'
 import { SIGNING_KEY, SigningKeys } from './signing-keys.ts'
 import { TokenExchange } from './token-exchange.ts'
 
 /** How often a node checks whether the signing key is due for rotation. */
-const ROTATION_CHECK_MS = 10_000
+const ROTATION_CHECK_INTERVAL_MS = 10_000
 
 /**
  * Gives each agent its own identity. An agent enrolls its key pair once, using a join key. After
@@ -44,13 +44,13 @@ const ROTATION_CHECK_MS = 10_000
  */
 class Enrollment implements FeatureParts {
   readonly node: NodeServices
-  readonly roster: Roster
+  readonly agentIndex: AgentIndex
   readonly handlers
   readonly enrollment
   readonly recordKinds = [CANDIDATE, JOIN_KEY, CLEARED, ENROLLMENT_LEDGER, SIGNING_KEY]
   readonly recordHandlers = [
-    recordHandler(AGENT, (key) => this.changed(key)),
-    recordHandler(AGENT_CHANGE, (key) => this.changed(key)),
+    recordHandler(AGENT, (key) => this.onAgentChanged(key)),
+    recordHandler(AGENT_CHANGE, (key) => this.onAgentChanged(key)),
   ]
   private readonly keys: SigningKeys
   private readonly exchange: TokenExchange
@@ -61,25 +61,25 @@ class Enrollment implements FeatureParts {
    * Closes the tunnels of agents that were removed or cleared, whose name now has a different key
    * pair, or whose patterns no longer cover the endpoint.
    */
-  private readonly endRevokedTunnels = oncePerMicrotask(() => {
+  private readonly closeRevokedTunnels = oncePerMicrotask(() => {
     for (const tunnel of Array.from(this.node.upstream.tunnels.all())) {
-      const name = enrolledAgentOf(tunnel.grant)
+      const name = getEnrolledAgent(tunnel.grant)
       if (name === undefined) continue
-      const agent = this.roster.get(agentKey(name))
+      const agent = this.agentIndex.get(agentKey(name))
       const { endpointId } = splitRouteKey(tunnel.routeKey)
       const isCovered = agent?.listen.some((pattern) => matches(pattern, endpointId)) === true
-      if (!isCovered || admittedKeyOf(agent) !== tunnel.grant?.agentPublicKey) tunnel.end()
+      if (!isCovered || getApprovedKey(agent) !== tunnel.grant?.agentPublicKey) tunnel.end()
     }
   })
 
   constructor(node: NodeServices, primary: PrimaryServices | undefined) {
-    const roster = new Roster(node.tenants, primary !== undefined)
+    const agentIndex = new AgentIndex(node.tenants, primary !== undefined)
     const keys = new SigningKeys(node.records)
     this.node = node
-    this.roster = roster
+    this.agentIndex = agentIndex
     this.keys = keys
-    this.exchange = new TokenExchange(node, roster, keys)
-    this.registrar = primary && new Registrar(node, primary, roster)
+    this.exchange = new TokenExchange(node, agentIndex, keys)
+    this.registrar = primary && new Registrar(node, primary, agentIndex)
     this.handlers = [
       ...(this.registrar?.handlers ?? []),
       handler(IS_ONLINE, (publicKey) =>
@@ -88,12 +88,12 @@ class Enrollment implements FeatureParts {
     ]
     this.enrollment = {
       respond: this.exchange.respond.bind(this.exchange),
-      verify: (token: string) => verifyAgentToken(token, { keys, roster }, Date.now()),
+      verify: (token: string) => verifyAgentToken(token, { keys, agentIndex }, Date.now()),
     }
   }
 
   async start(): Promise<void> {
-    this.timer = setTimeout(() => void this.rotateIfDue(), ROTATION_CHECK_MS).unref()
+    this.timer = setTimeout(() => void this.rotateIfDue(), ROTATION_CHECK_INTERVAL_MS).unref()
   }
 
   reload({ upstream }: ServerConfig): void {
@@ -106,7 +106,7 @@ class Enrollment implements FeatureParts {
   }
 
   async rotate(): Promise<void> {
-    const { earliestMs } = await this.node.records.time()
+    const { earliestMs } = await this.node.records.getClusterTime()
     await this.keys.rotate(earliestMs, this.exchange.tokenLifetimeMs)
   }
 
@@ -117,7 +117,7 @@ class Enrollment implements FeatureParts {
    */
   private async rotateIfDue(): Promise<void> {
     const { records, logger } = this.node
-    const isInUse = this.roster.size > 0 || records.list(JOIN_KEY).length > 0
+    const isInUse = this.agentIndex.size > 0 || records.list(JOIN_KEY).length > 0
     if (isInUse && this.registrar?.isThisNode === true) {
       await this.rotate().catch((error: unknown) => {
         logger.child('enrollment').warn('signing key not rotated', { reason: describeError(error) })
@@ -126,17 +126,17 @@ class Enrollment implements FeatureParts {
     this.timer?.refresh()
   }
 
-  private changed(key: string): void {
-    const [before, agent] = [this.roster.get(key), agentOf(this.node.records, key)]
-    this.roster.set(key, agent)
-    if (before?.state !== 'approved') return
-    const isNarrowed = before.listen.some((pattern) => agent?.listen.includes(pattern) !== true)
-    if (isNarrowed || before.publicKey !== admittedKeyOf(agent)) this.endRevokedTunnels()
+  private onAgentChanged(key: string): void {
+    const [previous, agent] = [this.agentIndex.get(key), getAgentRecord(this.node.records, key)]
+    this.agentIndex.set(key, agent)
+    if (previous?.state !== 'approved') return
+    const isNarrowed = previous.listen.some((pattern) => agent?.listen.includes(pattern) !== true)
+    if (isNarrowed || previous.publicKey !== getApprovedKey(agent)) this.closeRevokedTunnels()
   }
 }
 
 /** Returns the agent's public key if the agent is approved and may therefore have tunnels. */
-function admittedKeyOf(agent: AgentRecord | undefined): string | undefined {
+function getApprovedKey(agent: AgentRecord | undefined): string | undefined {
   return agent?.state === 'approved' ? agent.publicKey : undefined
 }
 

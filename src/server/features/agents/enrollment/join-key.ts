@@ -1,10 +1,10 @@
 import { createHash, randomBytes } from 'node:crypto'
-import { shaped } from '../../../../std/shape.ts'
+import { shapeValidator } from '../../../../std/shape.ts'
 import { defineRecordKind } from '../../../records/record-kind.ts'
 import type { RecordStore } from '../../../records/record-store.ts'
 
 /** The policies for whether a new key pair may take over the name of an offline agent. */
-export const REENROLL = ['never', 'approve', 'allow'] as const
+export const REENROLL_POLICIES = ['never', 'approve', 'allow'] as const
 
 /**
  * What a join key permits. The record is immutable; `AgentIndex.createUseCounter` derives the use
@@ -32,7 +32,7 @@ export interface JoinKey {
   readonly endsAtMs: number
 }
 
-const parseShape = shaped({
+const parseShape = shapeValidator({
   hash: 'text',
   names: 'text',
   listen: 'list',
@@ -51,12 +51,12 @@ export const JOIN_KEY = defineRecordKind<JoinKey>({
   name: 'join-key',
   parse: (value) => {
     const key = parseShape(value) as JoinKey | undefined
-    const texts = key && [...key.listen, ...(key.shared ?? []), ...Object.values(key.labels)]
-    const isValid = texts?.every((text) => typeof text === 'string') === true
+    const strings = key && [...key.listen, ...(key.shared ?? []), ...Object.values(key.labels)]
+    const isValid = strings?.every((text) => typeof text === 'string') === true
     return isValid && typeof key?.needsApproval === 'boolean' ? key : undefined
   },
   budget: 50_000,
-  tenantOf: (_id, { tenantId }) => tenantId,
+  getTenantId: (_id, { tenantId }) => tenantId,
 })
 
 /**
@@ -65,14 +65,14 @@ export const JOIN_KEY = defineRecordKind<JoinKey>({
  */
 export const CLEARED = defineRecordKind({
   name: 'cleared-agent',
-  parse: shaped({ joinKeyId: 'text' }),
+  parse: shapeValidator({ joinKeyId: 'text' }),
   budget: 200_000,
-  takesAccessAway: true,
+  revokesAccess: true,
 })
 
 const ID_CHARACTERS = 16
 
-export function makeJoinKey(): string {
+export function generateJoinKey(): string {
   return `piko_join_${randomBytes(24).toString('hex')}`
 }
 
@@ -97,11 +97,14 @@ export function findJoinKey(records: RecordStore, hash: string): JoinKey | undef
  * Returns the key's re-enrollment policy. It is `never` for keys from 0.3.0, which have none, and
  * for unknown values from a newer release.
  */
-export function reenrollOf({ reenroll }: JoinKey): (typeof REENROLL)[number] {
-  return REENROLL.find((word) => word === reenroll) ?? 'never'
+export function getReenrollPolicy({ reenroll }: JoinKey): (typeof REENROLL_POLICIES)[number] {
+  return REENROLL_POLICIES.find((policy) => policy === reenroll) ?? 'never'
 }
 
 /** Returns a join key's `listen` patterns with `{name}` expanded. */
-export function listenOf({ listen }: Pick<JoinKey, 'listen'>, name: string): readonly string[] {
+export function expandListenPatterns(
+  { listen }: Pick<JoinKey, 'listen'>,
+  name: string,
+): readonly string[] {
   return listen.map((pattern) => pattern.replaceAll('{name}', name))
 }

@@ -1,7 +1,7 @@
-import { shaped } from '../../../../std/shape.ts'
-import { areTexts, sharedOf, splitAgentKey } from '../agent-record.ts'
-import type { Enrolled } from './roster.ts'
-import { mistakeInTerms } from './terms.ts'
+import { shapeValidator } from '../../../../std/shape.ts'
+import { areStrings, getSharedPatterns, splitAgentKey } from '../agent-record.ts'
+import type { EnrolledAgent } from './agent-index.ts'
+import { validateAgentAttributes } from './agent-attributes.ts'
 
 /**
  * The agent's own copy of its enrollment details. The agent receives it with each token and sends
@@ -23,14 +23,14 @@ const BYTES_MAX = 6_144
 /**
  * Builds an agent's receipt. Returns undefined if its patterns and labels exceed the size limit.
  */
-export function receiptOf({ key, agent }: Enrolled): Receipt | undefined {
+export function buildReceipt({ key, agent }: EnrolledAgent): Receipt | undefined {
   const { joinKeyId, listen, labels } = agent
   const origin = { tenant_id: splitAgentKey(key).tenantId, join_key_id: joinKeyId }
-  const receipt = { ...origin, listen, shared: sharedOf(agent), labels }
+  const receipt = { ...origin, listen, shared: getSharedPatterns(agent), labels }
   return Buffer.byteLength(JSON.stringify(receipt)) <= BYTES_MAX ? receipt : undefined
 }
 
-const parseShape = shaped({
+const parseShape = shapeValidator({
   tenant_id: 'text',
   join_key_id: 'text',
   listen: 'list',
@@ -43,13 +43,13 @@ const parseShape = shaped({
  * it.
  */
 export function parseReceipt(value: unknown): Receipt | undefined {
-  const sent = parseShape(value)
-  if (!sent || !areTexts([...sent.listen, ...Object.values(sent.labels)])) return undefined
-  const { tenant_id: tenantId, join_key_id: id, listen, labels } = sent as Receipt
+  const parsed = parseShape(value)
+  if (!parsed || !areStrings([...parsed.listen, ...Object.values(parsed.labels)])) return undefined
+  const { tenant_id: tenantId, join_key_id: id, listen, labels } = parsed as Receipt
   const isValid =
     /^[\da-f]{16}$/.test(id) &&
-    Buffer.byteLength(JSON.stringify(sent)) <= BYTES_MAX &&
-    mistakeInTerms({ listen, labels }, tenantId) === undefined
-  const shared = listen.filter((pattern) => sent.shared.includes(pattern))
+    Buffer.byteLength(JSON.stringify(parsed)) <= BYTES_MAX &&
+    validateAgentAttributes({ listen, labels }, tenantId) === undefined
+  const shared = listen.filter((pattern) => parsed.shared.includes(pattern))
   return isValid ? { tenant_id: tenantId, join_key_id: id, listen, shared, labels } : undefined
 }

@@ -1,19 +1,19 @@
 import { describeError } from '../../../../std/errors.ts'
-import { shaped } from '../../../../std/shape.ts'
+import { shapeValidator } from '../../../../std/shape.ts'
 import { type CallHandler, defineCall, handler, noBody } from '../../../rpc/call.ts'
 import { RecordError } from '../../../records/record-set.ts'
 import type { ServerConfig } from '../../../settings.ts'
 import type { NodeServices, PrimaryServices } from '../../feature.ts'
-import { type Applicant, temporaryRefusal, type Refusal } from './admission.ts'
+import { type EnrollmentRequest, temporaryRefusal, type Refusal } from './admission.ts'
 import { EnrollmentLedger } from './enrollment-ledger.ts'
-import type { Enrolled, Roster } from './roster.ts'
+import type { EnrolledAgent, AgentIndex } from './agent-index.ts'
 
 /**
  * An enrollment RPC first goes to the local node's primary process, which forwards it to the
  * registrar with `hops: 1`. It is never forwarded twice, so it cannot loop between nodes that
  * disagree about which one is the registrar.
  */
-interface Forwarded {
+interface HopCount {
   readonly hops?: number | undefined
 }
 
@@ -21,11 +21,11 @@ interface Forwarded {
  * Returned when the registrar's clock is too skewed to check join key expiry. The forwarding node
  * may still be able to decide.
  */
-interface WrongClock extends Refusal {
+interface ClockSkewRefusal extends Refusal {
   readonly hasWrongClock: true
 }
 
-const parseApplicant = shaped({
+const parseEnrollmentRequest = shapeValidator({
   name: 'text',
   publicKey: 'text',
   joinKeyHash: 'text?',
@@ -40,9 +40,12 @@ const parseApplicant = shaped({
  * RPC that asks the registrar to enroll an agent. Returns the existing enrollment for a known key
  * pair.
  */
-export const ENROLL = defineCall<Applicant & Forwarded, Enrolled | Refusal | WrongClock>({
+export const ENROLL = defineCall<
+  EnrollmentRequest & HopCount,
+  EnrolledAgent | Refusal | ClockSkewRefusal
+>({
   name: 'agents.enroll',
-  parse: (body) => parseApplicant(body) as (Applicant & Forwarded) | undefined,
+  parse: (body) => parseEnrollmentRequest(body) as (EnrollmentRequest & HopCount) | undefined,
   needsSecret: true,
   merge: 'primary',
 })
@@ -63,14 +66,14 @@ export const ENROLL_TIMEOUT_MS = 20_000
  * The maximum number of queued requests. Each may occupy an RPC slot, so this is half of a node's
  * RPC concurrency limit: the writes that these requests wait for need RPC slots too.
  */
-const WAITING_MAX = 128
+const QUEUE_MAX = 128
 
-const MINORITY = temporaryRefusal(
+const NO_QUORUM = temporaryRefusal(
   503,
   'this node reaches no majority of its cluster, so it enrolls no new agent',
 )
 
-const WRONG_CLOCK: WrongClock = {
+const CLOCK_SKEW: ClockSkewRefusal = {
   ...temporaryRefusal(503, 'the clock of this node is wrong, so it enrolls no new agent'),
   hasWrongClock: true,
 }
@@ -82,9 +85,9 @@ export function hasDurableStorage({ stateDir, stateUrl }: ServerConfig): boolean
   return stateDir !== '' || stateUrl.isSet
 }
 
-interface Waiting {
-  readonly applicant: Applicant
-  readonly resolve: (outcome: Enrolled | Refusal) => void
+interface QueuedRequest {
+  readonly request: EnrollmentRequest
+  readonly resolve: (outcome: EnrolledAgent | Refusal) => void
 }
 
 /**
@@ -99,24 +102,24 @@ export class Registrar {
   readonly handlers: readonly CallHandler[]
   private readonly node: NodeServices
   private readonly primary: PrimaryServices
-  private readonly roster: Roster
+  private readonly agentIndex: AgentIndex
   private readonly ledger: EnrollmentLedger
-  private readonly waiting: Waiting[] = []
+  private readonly queue: QueuedRequest[] = []
 
-  constructor(node: NodeServices, primary: PrimaryServices, roster: Roster) {
+  constructor(node: NodeServices, primary: PrimaryServices, agentIndex: AgentIndex) {
     this.node = node
     this.primary = primary
-    this.roster = roster
-    this.ledger = new EnrollmentLedger(node, primary, roster)
+    this.agentIndex = agentIndex
+    this.ledger = new EnrollmentLedger(node, primary, agentIndex)
     this.handlers = [
-      handler(ENROLL, async ({ hops = 0, ...applicant }) => {
-        const refusal = this.ledger.recall(applicant)
+      handler(ENROLL, async ({ hops = 0, ...request }) => {
+        const refusal = this.ledger.getPendingRefusal(request)
         if (refusal !== undefined) return refusal
-        if (this.isThisNode) return this.enroll(applicant)
+        if (this.isThisNode) return this.enroll(request)
         if (hops > 0) return unavailable('another node takes over the enrollments')
-        const forwarded = { ...applicant, hops: 1 }
+        const forwarded = { ...request, hops: 1 }
         const outcome = await node.calls.call(this.nodeId, ENROLL, forwarded, ENROLL_TIMEOUT_MS)
-        return 'hasWrongClock' in outcome ? this.enroll(applicant) : outcome
+        return 'hasWrongClock' in outcome ? this.enroll(request) : outcome
       }),
       handler(TOKEN_ISSUED, () => null),
     ]
@@ -131,10 +134,10 @@ export class Registrar {
     return this.primary.order.firstWith('enrolls-agents')
   }
 
-  private async enroll(applicant: Applicant): Promise<Enrolled | Refusal> {
-    if (this.waiting.length >= WAITING_MAX) return unavailable('too many agents enroll at once')
+  private async enroll(request: EnrollmentRequest): Promise<EnrolledAgent | Refusal> {
+    if (this.queue.length >= QUEUE_MAX) return unavailable('too many agents enroll at once')
     return new Promise((resolve) => {
-      if (this.waiting.push({ applicant, resolve }) === 1) void this.work()
+      if (this.queue.push({ request, resolve }) === 1) void this.processQueue()
     })
   }
 
@@ -142,27 +145,29 @@ export class Registrar {
    * Drains the queue. A request stays queued until it has an outcome, so the queue is empty only
    * while this loop is not running, and `enroll` never starts a second loop.
    */
-  private async work(): Promise<void> {
-    const { waiting, roster } = this
-    while (waiting.length > 0) {
-      for (const refusal of await this.decide(waiting.map(({ applicant }) => applicant))) {
-        const { applicant, resolve } = waiting.shift() as Waiting
-        resolve(refusal ?? roster.withPublicKey(applicant.publicKey) ?? unavailable('try again'))
+  private async processQueue(): Promise<void> {
+    const { queue, agentIndex } = this
+    while (queue.length > 0) {
+      for (const refusal of await this.decide(queue.map(({ request }) => request))) {
+        const { request, resolve } = queue.shift() as QueuedRequest
+        resolve(
+          refusal ?? agentIndex.findByPublicKey(request.publicKey) ?? unavailable('try again'),
+        )
       }
     }
   }
 
-  private async decide(applicants: readonly Applicant[]) {
+  private async decide(requests: readonly EnrollmentRequest[]) {
     const { config, records } = this.node
-    if (!hasDurableStorage(config)) return applicants.map(() => unavailable(NEEDS_STORAGE))
+    if (!hasDurableStorage(config)) return requests.map(() => unavailable(NEEDS_STORAGE))
     // A clock that runs ahead would treat a valid join key as expired, and the agent would give up.
-    if ((await records.time()).status === 'far-off') return applicants.map(() => WRONG_CLOCK)
-    return this.ledger.enroll(applicants).catch((error: unknown) => {
-      const isMinority = error instanceof RecordError && error.code === 'minority'
-      if (isMinority) return applicants.map(() => MINORITY)
-      const about = { agents: applicants.length, reason: describeError(error) }
-      this.node.logger.child('enrollment').warn('enrollments not decided; agents retry', about)
-      return applicants.map(() => unavailable('the nodes cannot store an enrollment now'))
+    if ((await records.getClusterTime()).status === 'far-off') return requests.map(() => CLOCK_SKEW)
+    return this.ledger.enroll(requests).catch((error: unknown) => {
+      const lacksQuorum = error instanceof RecordError && error.code === 'minority'
+      if (lacksQuorum) return requests.map(() => NO_QUORUM)
+      const logFields = { agents: requests.length, reason: describeError(error) }
+      this.node.logger.child('enrollment').warn('enrollments not decided; agents retry', logFields)
+      return requests.map(() => unavailable('the nodes cannot store an enrollment now'))
     })
   }
 }

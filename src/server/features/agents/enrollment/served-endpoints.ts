@@ -3,14 +3,14 @@ import type { RouteKey } from '../../../../cluster/route-key.ts'
 import { BoundedMap } from '../../../../std/bounded-map.ts'
 import { splitRouteKey } from '../../../tenants/route-key.ts'
 import { EndpointClaims } from './endpoint-claims.ts'
-import { claimText, type Enrolled, type Roster } from './roster.ts'
+import { formatClaim, type EnrolledAgent, type AgentIndex } from './agent-index.ts'
 
 /** Gossip may still list an endpoint for this long after its last tunnel has closed. */
 const SETTLE_MS = 2_000
-const APPLICANTS_MAX = 10_000
+const TRACKED_KEYS_MAX = 10_000
 
 /** A requested pattern under which another identity is already listening. */
-export interface Contest {
+export interface EndpointConflict {
   readonly pattern: string
   /** Whether the conflict has persisted, so that it is not just a recently closed tunnel. */
   readonly isSettled: boolean
@@ -22,40 +22,42 @@ export interface Contest {
  * be serving it.
  */
 export class ServedEndpoints {
-  private readonly roster: Roster
+  private readonly agentIndex: AgentIndex
   private readonly served = new Set<RouteKey>()
   private readonly claims = new EndpointClaims()
   /** When a conflict was first seen for each public key. */
-  private readonly firstMs = new BoundedMap<string, number>(APPLICANTS_MAX)
+  private readonly firstConflictMs = new BoundedMap<string, number>(TRACKED_KEYS_MAX)
 
-  constructor(table: Pick<ClusterTable, 'watch'>, roster: Roster) {
-    this.roster = roster
-    table.watch({ endpointChanged: (routeKey, isServed) => this.changed(routeKey, isServed) })
+  constructor(table: Pick<ClusterTable, 'watch'>, agentIndex: AgentIndex) {
+    this.agentIndex = agentIndex
+    table.watch({
+      endpointChanged: (routeKey, isServed) => this.onEndpointChanged(routeKey, isServed),
+    })
   }
 
   /**
    * Finds a requested pattern that another identity serves. Other replicas of a shared endpoint are
    * ignored.
    */
-  contestOf(applicant: Enrolled, nowMs: number): Contest | undefined {
-    const { roster, claims, firstMs } = this
-    const { key, agent } = applicant
-    const pattern = roster
-      .unsharedOf(applicant)
-      .find((one) => claims.overlaps(roster.claimOf(key, one)))
+  findConflict(enrolling: EnrolledAgent, nowMs: number): EndpointConflict | undefined {
+    const { agentIndex, claims, firstConflictMs } = this
+    const { key, agent } = enrolling
+    const pattern = agentIndex
+      .getUnsharedPatterns(enrolling)
+      .find((candidate) => claims.overlaps(agentIndex.toClaim(key, candidate)))
     if (pattern === undefined) return undefined
-    const sinceMs = firstMs.get(agent.publicKey) ?? nowMs
-    firstMs.set(agent.publicKey, sinceMs)
+    const sinceMs = firstConflictMs.get(agent.publicKey) ?? nowMs
+    firstConflictMs.set(agent.publicKey, sinceMs)
     return { pattern, isSettled: nowMs - sinceMs >= SETTLE_MS }
   }
 
-  private changed(routeKey: RouteKey, isServed: boolean): void {
+  private onEndpointChanged(routeKey: RouteKey, isServed: boolean): void {
     if (this.served.has(routeKey) === isServed) return
     const { tenantId, endpointId } = splitRouteKey(routeKey)
     const change = isServed ? 'add' : 'delete'
     this.served[change](routeKey)
     // Escape a trailing `*` in an endpoint ID, which would otherwise act as a pattern and conflict
     // with every request that it matches.
-    this.claims[change](claimText(tenantId, endpointId.replace(/\*$/, '*\n')))
+    this.claims[change](formatClaim(tenantId, endpointId.replace(/\*$/, '*\n')))
   }
 }

@@ -1,10 +1,10 @@
 import { jwtVerify } from 'jose'
 import { expect, test } from 'vitest'
 import { TenantDirectory } from '../../../tenants/tenant-directory.ts'
-import { makeAgentToken, verifyAgentToken } from './agent-token.ts'
-import { Roster } from './roster.ts'
+import { signAgentToken, verifyAgentToken } from './agent-token.ts'
+import { AgentIndex } from './agent-index.ts'
 import { SigningKeys } from './signing-keys.ts'
-import { isFreshChallenge, makeChallenge } from './token-exchange.ts'
+import { isFreshChallenge, createChallenge } from './token-exchange.ts'
 
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS
@@ -19,22 +19,22 @@ async function scene() {
     delete: async (_, key) => held.delete(key),
   })
   await keys.rotate(START_MS, HOUR_MS)
-  const roster = new Roster(new TenantDirectory([]), false)
+  const agentIndex = new AgentIndex(new TenantDirectory([]), false)
   const agent = { publicKey: 'key', state: 'approved', listen: ['pump-1'] }
-  roster.set('pump-1', agent)
+  agentIndex.set('pump-1', agent)
   const tokenAt = (nowMs) =>
-    makeAgentToken({ key: 'pump-1', agent }, keys.signer(nowMs), { nowMs, lifetimeMs: HOUR_MS })
-  const verify = (token, nowMs = START_MS) => verifyAgentToken(token, { keys, roster }, nowMs)
-  return { held, keys, roster, agent, tokenAt, verify }
+    signAgentToken({ key: 'pump-1', agent }, keys.getSigner(nowMs), { nowMs, lifetimeMs: HOUR_MS })
+  const verify = (token, nowMs = START_MS) => verifyAgentToken(token, { keys, agentIndex }, nowMs)
+  return { held, keys, roster: agentIndex, agent, tokenAt, verify }
 }
 
 test('SigningKeys: a key is replicated before it signs, and is kept until its tokens have expired', async () => {
   const { held, keys, tokenAt, verify } = await scene()
-  const used = new Set([keys.signer(START_MS).id])
+  const used = new Set([keys.getSigner(START_MS).id])
   const tokens = []
   for (let nowMs = START_MS; nowMs < START_MS + 75 * HOUR_MS; nowMs += 5 * MINUTE_MS) {
     await keys.rotate(nowMs, HOUR_MS)
-    const { id } = keys.signer(nowMs)
+    const { id } = keys.getSigner(nowMs)
     if (!used.has(id)) expect(nowMs - held.get(id).value.createdAtMs).toBe(10 * MINUTE_MS)
     used.add(id)
     tokens.push(tokenAt(nowMs))
@@ -45,11 +45,11 @@ test('SigningKeys: a key is replicated before it signs, and is kept until its to
 
 test('SigningKeys: a future-dated key from a skewed clock neither signs nor blocks rotation', async () => {
   const { keys } = await scene()
-  const first = keys.signer(START_MS).id
+  const first = keys.getSigner(START_MS).id
   await keys.rotate(START_MS + 17_000 * HOUR_MS, HOUR_MS)
-  expect(keys.signer(START_MS + HOUR_MS).id).toBe(first)
+  expect(keys.getSigner(START_MS + HOUR_MS).id).toBe(first)
   await keys.rotate(START_MS + 25 * HOUR_MS, HOUR_MS)
-  expect(keys.signer(START_MS + 26 * HOUR_MS).id).not.toBe(first)
+  expect(keys.getSigner(START_MS + 26 * HOUR_MS).id).not.toBe(first)
 })
 
 test('SigningKeys: the last key keeps signing while no new key can be written', async () => {
@@ -80,7 +80,7 @@ test("an agent token is a JWT whose validity depends on its signature, its expir
 
 test('a challenge is valid for two minutes, and only with the keys that signed it', async () => {
   const [{ keys }, other] = [await scene(), await scene()]
-  const challenge = makeChallenge(keys.signer(START_MS), START_MS)
+  const challenge = createChallenge(keys.getSigner(START_MS), START_MS)
   expect(isFreshChallenge(challenge, keys, START_MS + 2 * MINUTE_MS)).toBe(true)
   expect(isFreshChallenge(challenge, keys, START_MS + 2 * MINUTE_MS + 1)).toBe(false)
   expect(isFreshChallenge(challenge, other.keys, START_MS)).toBe(false)

@@ -1,6 +1,6 @@
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
 import { DAY_MS } from '../../../../std/duration.ts'
-import { shaped } from '../../../../std/shape.ts'
+import { shapeValidator } from '../../../../std/shape.ts'
 import { defineRecordKind } from '../../../records/record-kind.ts'
 import type { RecordStore } from '../../../records/record-store.ts'
 
@@ -10,7 +10,7 @@ import type { RecordStore } from '../../../records/record-store.ts'
  */
 export const SIGNING_KEY = defineRecordKind({
   name: 'agent-signing-key',
-  parse: shaped({ secret: 'text', createdAtMs: 'integer' }),
+  parse: shapeValidator({ secret: 'text', createdAtMs: 'integer' }),
   budget: 100,
   hasPrivateKeys: true,
 })
@@ -19,7 +19,7 @@ export const SIGNING_KEY = defineRecordKind({
  * The delay before a new key is used for signing, so that it reaches all nodes before its tokens
  * do.
  */
-const PUBLISH_MS = 600_000
+const PROPAGATION_MS = 600_000
 
 /** Signs strings with one key, using HMAC-SHA-256 encoded as base64url. */
 export interface Signer {
@@ -47,9 +47,9 @@ export class SigningKeys {
    * is used immediately. Returns undefined if there is no key yet; the first is created along with
    * the first join key.
    */
-  signer(nowMs: number): Signer | undefined {
-    const keys = this.byAge()
-    const key = keys.findLast(({ value }) => value.createdAtMs + PUBLISH_MS <= nowMs) ?? keys[0]
+  getSigner(nowMs: number): Signer | undefined {
+    const keys = this.listOldestFirst()
+    const key = keys.findLast(({ value }) => value.createdAtMs + PROPAGATION_MS <= nowMs) ?? keys[0]
     return key && { id: key.key, sign: (text) => hmac(key.value.secret, text) }
   }
 
@@ -57,8 +57,8 @@ export class SigningKeys {
   verify(id: string, text: string, signature: string): boolean | undefined {
     const key = this.records.get(SIGNING_KEY, id)
     if (key === undefined) return undefined
-    const [right, given] = [Buffer.from(hmac(key.value.secret, text)), Buffer.from(signature)]
-    return right.length === given.length && timingSafeEqual(right, given)
+    const [expected, actual] = [Buffer.from(hmac(key.value.secret, text)), Buffer.from(signature)]
+    return expected.length === actual.length && timingSafeEqual(expected, actual)
   }
 
   /**
@@ -67,19 +67,19 @@ export class SigningKeys {
    */
   async rotate(nowMs: number, tokenLifetimeMs: number): Promise<void> {
     // Ignore keys dated far in the future by a skewed clock, which would block rotation until then.
-    const keys = this.byAge().filter(({ value }) => value.createdAtMs < nowMs + DAY_MS)
+    const keys = this.listOldestFirst().filter(({ value }) => value.createdAtMs < nowMs + DAY_MS)
     if ((keys.at(-1)?.value.createdAtMs ?? Number.NEGATIVE_INFINITY) + DAY_MS <= nowMs) {
       const value = { secret: randomBytes(32).toString('base64url'), createdAtMs: nowMs }
       await this.records.put(SIGNING_KEY, randomBytes(8).toString('hex'), value)
     }
     // A key created before this cutoff took over signing more than a token lifetime ago, with a
     // margin of PROPAGATION_MS. Any older key therefore has no valid tokens left.
-    const settledMs = nowMs - 2 * PUBLISH_MS - tokenLifetimeMs
-    const outdated = keys.filter(({ value }) => value.createdAtMs <= settledMs).slice(0, -1)
+    const cutoffMs = nowMs - 2 * PROPAGATION_MS - tokenLifetimeMs
+    const outdated = keys.filter(({ value }) => value.createdAtMs <= cutoffMs).slice(0, -1)
     for (const { key } of outdated) await this.records.delete(SIGNING_KEY, key)
   }
 
-  private byAge() {
+  private listOldestFirst() {
     const keys = this.records.list(SIGNING_KEY)
     return keys.toSorted((a, b) => a.value.createdAtMs - b.value.createdAtMs)
   }

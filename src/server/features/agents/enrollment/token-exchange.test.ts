@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { FailureLimit } from './token-exchange.ts'
+import { FailureLimiter } from './token-exchange.ts'
 
 test('FailureLimiter: ten failures block only that address, and only for the rest of the second', () => {
-  const limit = new FailureLimit()
+  const limit = new FailureLimiter()
   for (let i = 0; i < 9; i++) limit.add('a', 0)
   expect(limit.isExceeded('a', 0)).toBe(false)
   limit.add('a', 0)

@@ -1,22 +1,22 @@
 import { createPublicKey, verify } from 'node:crypto'
 import {
   AGENT_NAME_RULE,
-  enrolledAsText,
+  formatEnrolledAs,
   ENROLLMENT_BYTES_MAX,
   isAgentName,
-  REMOVED_TEXT,
-  signedText,
+  AGENT_REMOVED_MESSAGE,
+  buildSignedMessage,
 } from '../../../../protocol/enrollment.ts'
 import type { LocalRequest } from '../../../../net/edge/local-request.ts'
 import { type LocalReply, jsonReply } from '../../../../net/http/local-reply.ts'
 import { BoundedMap } from '../../../../std/bounded-map.ts'
 import { describeError } from '../../../../std/errors.ts'
 import { RepeatFilter } from '../../../../std/repeat-filter.ts'
-import { jsonOf, shaped } from '../../../../std/shape.ts'
+import { tryParseJson, shapeValidator } from '../../../../std/shape.ts'
 import { WindowCounter } from '../../../../std/window-counter.ts'
 import type { NodeServices } from '../../feature.ts'
 import { splitAgentKey } from '../agent-record.ts'
-import { makeAgentToken } from './agent-token.ts'
+import { signAgentToken } from './agent-token.ts'
 import {
   forbidden,
   isWaitingRefusal,
@@ -25,19 +25,19 @@ import {
   waitingRefusal,
 } from './admission.ts'
 import { joinKeyHash } from './join-key.ts'
-import { parseReceipt, receiptOf } from './receipt.ts'
+import { parseReceipt, buildReceipt } from './receipt.ts'
 import { ENROLL } from './registrar.ts'
-import type { Enrolled, Roster } from './roster.ts'
+import type { EnrolledAgent, AgentIndex } from './agent-index.ts'
 import type { Signer, SigningKeys } from './signing-keys.ts'
 
 const NO_KEYS = temporaryRefusal(503, 'this node knows no join keys', 5)
-const TOO_MANY = temporaryRefusal(429, 'too many failed enrollments from this address')
-const REMOVED = forbidden(REMOVED_TEXT)
+const RATE_LIMITED = temporaryRefusal(429, 'too many failed enrollments from this address')
+const REMOVED = forbidden(AGENT_REMOVED_MESSAGE)
 
 const RESULTS = ['issued', 'pending', 'refused', 'limited', 'unavailable'] as const
 
 /** A refusal is logged at most once per interval for each address and reason. */
-const REPEAT_MS = 60_000
+const LOG_INTERVAL_MS = 60_000
 
 /**
  * Serves `/piko/v1/enroll` (see protocol/enrollment.ts for the protocol). A GET returns a
@@ -52,23 +52,23 @@ const REPEAT_MS = 60_000
 export class TokenExchange {
   tokenLifetimeMs: number
   private readonly node: NodeServices
-  private readonly roster: Roster
+  private readonly agentIndex: AgentIndex
   private readonly keys: SigningKeys
-  private readonly failures = new FailureLimit()
-  private readonly logged = new RepeatFilter(REPEAT_MS, 1_000)
-  private readonly results
+  private readonly failures = new FailureLimiter()
+  private readonly logFilter = new RepeatFilter(LOG_INTERVAL_MS, 1_000)
+  private readonly requestCounter
 
-  constructor(node: NodeServices, roster: Roster, keys: SigningKeys) {
+  constructor(node: NodeServices, agentIndex: AgentIndex, keys: SigningKeys) {
     this.node = node
-    this.roster = roster
+    this.agentIndex = agentIndex
     this.keys = keys
     this.tokenLifetimeMs = node.config.upstream.enrollment.tokenLifetimeMs
-    this.results = node.metrics.counterFamily(
+    this.requestCounter = node.metrics.counterFamily(
       'piko_enrollment_requests_total',
       'Agent requests to enroll or to renew a token.',
       ['result'],
     )
-    for (const result of RESULTS) this.results.with(result)
+    for (const result of RESULTS) this.requestCounter.with(result)
   }
 
   /** Never rejects. */
@@ -82,81 +82,85 @@ export class TokenExchange {
 
   private get({ method }: LocalRequest): { readonly challenge: string } | Refusal {
     if (method !== 'GET') {
-      return { status: 405, error: 'method not allowed', fields: { Allow: 'GET, POST' } }
+      return { status: 405, error: 'method not allowed', headers: { Allow: 'GET, POST' } }
     }
-    const signer = this.keys.signer(Date.now())
-    return signer === undefined ? NO_KEYS : { challenge: makeChallenge(signer, Date.now()) }
+    const signer = this.keys.getSigner(Date.now())
+    return signer === undefined ? NO_KEYS : { challenge: createChallenge(signer, Date.now()) }
   }
 
-  private async post(http: LocalRequest, address: string) {
-    const body = await http.readBody(ENROLLMENT_BYTES_MAX)
+  private async post(httpRequest: LocalRequest, address: string) {
+    const body = await httpRequest.readBody(ENROLLMENT_BYTES_MAX)
     if (typeof body === 'string') return { status: 413, error: 'the body is too large or cut' }
     const request = parseTokenRequest(body.toString())
     if (typeof request === 'string') return { status: 400, error: request }
-    const found = await this.identify(request, address)
-    if ('error' in found) return found
-    if (this.roster.isRevoked(found)) return REMOVED
-    return refusalOf(found, request.name) ?? this.issue(found, request)
+    const identity = await this.identify(request, address)
+    if ('error' in identity) return identity
+    if (this.agentIndex.isRevoked(identity)) return REMOVED
+    return checkEnrolledAgent(identity, request.name) ?? this.issue(identity, request)
   }
 
   /** Verifies the challenge and the signature, and enrolls the key pair if it is new. */
-  private async identify(request: TokenRequest, address: string): Promise<Enrolled | Refusal> {
+  private async identify(request: TokenRequest, address: string): Promise<EnrolledAgent | Refusal> {
     const { name, public_key: publicKey, join_key: joinKey } = request
     const { calls, nodeId, logger } = this.node
-    const known = this.roster.withPublicKey(publicKey)
+    const enrolled = this.agentIndex.findByPublicKey(publicKey)
     // Enrolled agents are exempt from the rate limit, since they may be behind the same NAT as a
     // failing client.
-    if (known === undefined && this.failures.isExceeded(address, performance.now())) return TOO_MANY
+    if (enrolled === undefined && this.failures.isExceeded(address, performance.now()))
+      return RATE_LIMITED
     if (!isFreshChallenge(request.challenge, this.keys, Date.now())) {
       return temporaryRefusal(403, 'the challenge is too old, or not of this cluster')
     }
-    if (!isSigned(request)) return forbidden('invalid signature')
-    if (known !== undefined) return known
+    if (!hasValidSignature(request)) return forbidden('invalid signature')
+    if (enrolled !== undefined) return enrolled
     const hash = joinKey === undefined ? undefined : joinKeyHash(joinKey)
     const claims = { platform: request.platform, receipt: parseReceipt(request.receipt) }
-    const applicant = { name, publicKey, joinKeyHash: hash, address, ...claims }
-    return calls.call(nodeId, ENROLL, applicant).catch((error: unknown) => {
+    const enrollmentRequest = { name, publicKey, joinKeyHash: hash, address, ...claims }
+    return calls.call(nodeId, ENROLL, enrollmentRequest).catch((error: unknown) => {
       logger.child('enrollment').debug('registrar not reached', { reason: describeError(error) })
       return temporaryRefusal(503, 'the node that decides enrollments is out of reach')
     })
   }
 
-  private issue(enrolled: Enrolled, { machine = '' }: TokenRequest) {
+  private issue(enrolled: EnrolledAgent, { machine = '' }: TokenRequest) {
     const [nowMs, lifetimeMs] = [Date.now(), this.tokenLifetimeMs]
-    const signer = this.keys.signer(nowMs)
+    const signer = this.keys.getSigner(nowMs)
     if (signer === undefined) return NO_KEYS
-    this.results.with('issued').inc()
-    const token = makeAgentToken(enrolled, signer, { nowMs, lifetimeMs, machine })
-    return { token, expires_in: Math.floor(lifetimeMs / 1_000), receipt: receiptOf(enrolled) }
+    this.requestCounter.with('issued').inc()
+    const token = signAgentToken(enrolled, signer, { nowMs, lifetimeMs, machine })
+    return { token, expires_in: Math.floor(lifetimeMs / 1_000), receipt: buildReceipt(enrolled) }
   }
 
   /** Records a refusal in the metric and the failure rate limiter, and logs it. */
   private countRefusal(refusal: Refusal, address: string): void {
     const { status, error: reason } = refusal
-    const result = resultOf(refusal)
-    this.results.with(result).inc()
+    const result = toResultLabel(refusal)
+    this.requestCounter.with(result).inc()
     if (result === 'refused') this.failures.add(address, performance.now())
-    if (result === 'pending' || !this.logged.isNew(`${address} ${reason}`, performance.now()))
+    if (result === 'pending' || !this.logFilter.isNew(`${address} ${reason}`, performance.now()))
       return
-    const about = { 'client-ip': address, status, reason }
-    this.node.logger.child('enrollment').warn('agent refused', about)
+    const logFields = { 'client-ip': address, status, reason }
+    this.node.logger.child('enrollment').warn('agent refused', logFields)
   }
 }
 
 /** Rejects an enrolled agent that uses a different name or is still awaiting approval. */
-function refusalOf({ key, agent }: Enrolled, askedName: string): Refusal | undefined {
+function checkEnrolledAgent(
+  { key, agent }: EnrolledAgent,
+  requestedName: string,
+): Refusal | undefined {
   const { name } = splitAgentKey(key)
-  if (name !== askedName) return { status: 409, error: enrolledAsText(name) }
+  if (name !== requestedName) return { status: 409, error: formatEnrolledAs(name) }
   return agent.state === 'pending' ? waitingRefusal(agent) : undefined
 }
 
-function resultOf(refusal: Refusal): (typeof RESULTS)[number] {
+function toResultLabel(refusal: Refusal): (typeof RESULTS)[number] {
   if (isWaitingRefusal(refusal)) return 'pending'
-  if (refusal === TOO_MANY) return 'limited'
+  if (refusal === RATE_LIMITED) return 'limited'
   return refusal.status === 503 ? 'unavailable' : 'refused'
 }
 
-const parseShape = shaped({
+const parseShape = shapeValidator({
   name: 'text',
   public_key: 'text',
   challenge: 'text',
@@ -176,26 +180,26 @@ type TokenRequest = NonNullable<ReturnType<typeof parseShape>>
  * encoding.
  */
 const PUBLIC_KEY = /^[\w-]{42}[AEIMQUYcgkosw048]$/
-const WORD = /^[\w-]{0,64}$/
+const IDENTIFIER = /^[\w-]{0,64}$/
 
 /** Returns the parsed request, or a validation error message. */
 function parseTokenRequest(body: string): TokenRequest | string {
-  const request = parseShape(jsonOf(body))
+  const request = parseShape(tryParseJson(body))
   if (request === undefined) {
     return 'the body must be JSON with the texts name, public_key, challenge and signature'
   }
   const { name, public_key: publicKey, machine = '', platform = '' } = request
   if (!isAgentName(name)) return `name must have ${AGENT_NAME_RULE}`
   if (!PUBLIC_KEY.test(publicKey)) return 'public_key must be 32 bytes in base64url, without ='
-  if (WORD.test(machine) && WORD.test(platform)) return request
+  if (IDENTIFIER.test(machine) && IDENTIFIER.test(platform)) return request
   return 'machine and platform must have up to 64 letters, digits, - and _'
 }
 
-function isSigned(request: TokenRequest): boolean {
+function hasValidSignature(request: TokenRequest): boolean {
   const jwk = { kty: 'OKP', crv: 'Ed25519', x: request.public_key }
   const key = createPublicKey({ key: jwk, format: 'jwk' })
   const signature = Buffer.from(request.signature, 'base64url')
-  return verify(null, Buffer.from(signedText(request)), key, signature)
+  return verify(null, Buffer.from(buildSignedMessage(request)), key, signature)
 }
 
 /**
@@ -203,26 +207,26 @@ function isSigned(request: TokenRequest): boolean {
  * stateless, so a signed request can be replayed for this long. Clock skew between nodes must stay
  * below it.
  */
-const CHALLENGE_MS = 120_000
+const CHALLENGE_TTL_MS = 120_000
 
 const CHALLENGE = /^(\w{1,32})\.(\d{1,15})\.([\w-]{43})$/
 
 /** Returns `<key id>.<time>.<signature>`, which any node can verify without stored state. */
-export function makeChallenge({ id, sign }: Signer, nowMs: number): string {
-  return `${id}.${nowMs}.${sign(signedPart(String(nowMs)))}`
+export function createChallenge({ id, sign }: Signer, nowMs: number): string {
+  return `${id}.${nowMs}.${sign(toSigningInput(String(nowMs)))}`
 }
 
 export function isFreshChallenge(challenge: string, keys: SigningKeys, nowMs: number): boolean {
   const [, id = '', time = '', signature = ''] = CHALLENGE.exec(challenge) ?? []
-  const isFresh = Math.abs(nowMs - Number(time)) <= CHALLENGE_MS
-  return isFresh && keys.verify(id, signedPart(time), signature) === true
+  const isFresh = Math.abs(nowMs - Number(time)) <= CHALLENGE_TTL_MS
+  return isFresh && keys.verify(id, toSigningInput(time), signature) === true
 }
 
 /**
  * Adds a prefix for domain separation. The same keys also sign tokens, which never have this
  * prefix, so a challenge cannot be used as a token or vice versa.
  */
-function signedPart(time: string): string {
+function toSigningInput(time: string): string {
   return `challenge ${time}`
 }
 
@@ -233,7 +237,7 @@ const ADDRESSES_MAX = 10_000
  * Rate-limits failed requests per client IP. Successful requests are not counted, since a whole
  * fleet may share one address.
  */
-export class FailureLimit {
+export class FailureLimiter {
   private readonly counters = new BoundedMap<string, WindowCounter>(ADDRESSES_MAX)
 
   add(address: string, nowMs: number): void {

@@ -1,6 +1,0 @@
-import { compareNaturally } from '../../src/std/natural-order.ts'
-
-/** Joins names with commas in natural sort order: `n2, n10`. */
-export function namesText(names: readonly string[]): string {
-  return names.toSorted(compareNaturally).join(', ')
-}

@@ -1,0 +1,39 @@
+import type { JSX } from 'preact'
+
+export interface SelectProps<Value extends string> {
+  readonly label: string
+  readonly value: Value
+  /** Maps each value to its display text. */
+  readonly options: Readonly<Record<Value, string>>
+  readonly onChange: (value: Value) => void
+}
+
+/** A dropdown with a fixed set of options. */
+export function Select<Value extends string>(props: SelectProps<Value>): JSX.Element {
+  const { label, value, options, onChange } = props
+  return (
+    <select
+      aria-label={label}
+      value={value}
+      onChange={({ currentTarget }) => onChange(currentTarget.value as Value)}
+    >
+      {Object.entries<string>(options).map(([key, text]) => (
+        <option key={key} value={key}>
+          {text}
+        </option>
+      ))}
+    </select>
+  )
+}
+
+/**
+ * Validates a query parameter against `options`, falling back to the default, since URLs can be
+ * edited by hand.
+ */
+export function parseOption<Value extends string>(
+  options: Readonly<Record<Value, string>>,
+  value: string | null,
+  defaultValue: Value,
+): Value {
+  return value !== null && Object.hasOwn(options, value) ? (value as Value) : defaultValue
+}

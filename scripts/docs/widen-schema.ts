@@ -1,0 +1,75 @@
+import type { JsonSchema } from '../../src/config/schema/field.ts'
+
+const VARIABLE = String.raw`\$[{A-Za-z_]`
+const NUMBER = String.raw`^[+-]?[0-9_.]+([eE][+-]?[0-9]+)?$`
+const BOOLEAN_WORDS = ['true', 'yes', 'on', '1', 't', 'false', 'no', 'off', '0', 'f']
+const SCALARS = ['string', 'number', 'boolean']
+
+/**
+ * Widens a settings schema to every form that a config file accepts, where each value is parsed
+ * from a string: quoted numbers, `yes`, any letter case, lists as `a,b`, null for the default, and
+ * `${VARIABLE}`.
+ */
+export function widenSchema(schema: JsonSchema): JsonSchema {
+  const { anyOf, properties, items, type } = schema as {
+    anyOf?: JsonSchema[]
+    properties?: Record<string, JsonSchema>
+    items?: JsonSchema
+    type?: string | string[]
+  }
+  const types = [type ?? []].flat()
+  if (anyOf !== undefined) return { ...schema, anyOf: anyOf.map(widenSchema) }
+  if (properties !== undefined) {
+    const children = Object.entries(properties).map(([name, child]) => [name, widenSchema(child)])
+    const booleanForms = types.includes('boolean')
+      ? widenScalar({ type: 'boolean' }, ['boolean'])
+      : {}
+    const widened = mergeTypesWithNull(types, [booleanForms['type'] ?? 'null'].flat() as string[])
+    return { ...schema, ...booleanForms, type: widened, properties: Object.fromEntries(children) }
+  }
+  if (items === undefined) return widenScalar(schema, types)
+  const scalarTypes = 'properties' in items ? [] : SCALARS
+  return { ...schema, type: mergeTypesWithNull(types, scalarTypes), items: widenSchema(items) }
+}
+
+/**
+ * Widens a scalar's schema. In JSON Schema, `pattern` constrains only strings and `minimum` only
+ * numbers, so one schema can have both.
+ */
+function widenScalar(schema: JsonSchema, types: readonly string[]): JsonSchema {
+  const { enum: choices, const: constValue, ...rest } = schema
+  const words = constValue === undefined ? (choices as unknown[] | undefined) : [constValue]
+  const withPattern = (type: readonly string[], pattern: string) => ({
+    ...rest,
+    type: mergeTypesWithNull(type),
+    pattern: `${pattern}|${VARIABLE}`,
+  })
+  if (words !== undefined) {
+    const valueTypes = new Set(words.map((word) => typeof word))
+    return withPattern(['string', ...valueTypes], toCaseInsensitivePattern(words.map(String)))
+  }
+  const { pattern } = schema
+  const isNumber = types.includes('integer') || types.includes('number')
+  if (typeof pattern === 'string') {
+    const widened = withPattern([...types, 'integer'], `${pattern}|^$`)
+    // The only bare number that is a valid duration is 0.
+    return isNumber ? widened : { ...widened, minimum: 0, maximum: 0 }
+  }
+  if (types.includes('string')) return { ...rest, type: mergeTypesWithNull(SCALARS) }
+  if (isNumber) return withPattern([...types, 'string'], NUMBER)
+  return {
+    ...withPattern(['boolean', 'string', 'integer'], toCaseInsensitivePattern(BOOLEAN_WORDS)),
+    minimum: 0,
+    maximum: 1,
+  }
+}
+
+function mergeTypesWithNull(...lists: readonly (readonly string[])[]): string[] {
+  return [...new Set([...lists.flat(), 'null'])]
+}
+
+/** Builds a case-insensitive pattern by hand, since JSON Schema patterns have no flags. */
+function toCaseInsensitivePattern(words: readonly string[]): string {
+  const toBothCases = (letter: string): string => `[${letter.toLowerCase()}${letter.toUpperCase()}]`
+  return `^(${words.map((word) => word.replaceAll(/[a-z]/gi, toBothCases)).join('|')})$`
+}

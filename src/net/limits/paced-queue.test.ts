@@ -1,0 +1,40 @@
+import { expect, test } from 'vitest'
+import { PacedQueue } from './paced-queue.ts'
+
+function setUp(onPass: (item: string, queue: PacedQueue<string>) => void = () => {}) {
+  const passed: string[] = []
+  let turn: (() => void) | undefined
+  const queue: PacedQueue<string> = new PacedQueue<string>(
+    (item) => {
+      passed.push(item)
+      onPass(item, queue)
+    },
+    (next) => (turn = next),
+  )
+  const nextTick = (): boolean => {
+    const next = turn
+    turn = undefined
+    next?.()
+    return next !== undefined
+  }
+  return { passed, queue, nextTick }
+}
+
+test('handles a few items immediately, and the rest in order in small batches', () => {
+  const { passed, queue, nextTick } = setUp()
+  for (const item of 'abcdefghij') queue.enqueue(item)
+  const after = [passed.join('')]
+  while (nextTick()) after.push(passed.join(''))
+  expect(after).toEqual(['abcd', 'abcdefgh', 'abcdefghij', 'abcdefghij'])
+  queue.enqueue('k')
+  expect(passed.at(-1)).toBe('k')
+})
+
+test('an item that arrives while others are waiting is queued after them', () => {
+  const { passed, queue, nextTick } = setUp((item, again) => {
+    if (item === 'e') again.enqueue('z')
+  })
+  for (const item of 'abcdefghi') queue.enqueue(item)
+  while (nextTick());
+  expect(passed.join('')).toBe('abcdefghiz')
+})

@@ -1,0 +1,55 @@
+const BATCH_SIZE = 4
+
+/** The delay between throttled batches, which allows 400 items per second. */
+const THROTTLE_INTERVAL_MS = 10
+
+type Scheduler = (runBatch: () => void) => void
+
+/**
+ * A scheduler that paces the closing of abusive connections, so that clients that reconnect
+ * immediately are paced as well.
+ */
+export function scheduleThrottled(runBatch: () => void): void {
+  setTimeout(runBatch, THROTTLE_INTERVAL_MS).unref()
+}
+
+/**
+ * A FIFO queue that processes only a few items per event-loop iteration, so that a burst delays
+ * other work by at most one small batch.
+ *
+ *     enqueue ──▶ [ d c b a ] ──▶ four per batch ──▶ handle
+ */
+export class PacedQueue<Item> {
+  private readonly handle: (item: Item) => void
+  private readonly schedule: Scheduler
+  private readonly queue: Item[] = []
+  private batchCount = 0
+  private isScheduled = false
+
+  /** `schedule` runs the next batch; by default, in the next event-loop iteration. */
+  constructor(handle: (item: Item) => void, schedule: Scheduler = setImmediate) {
+    this.handle = handle
+    this.schedule = schedule
+  }
+
+  /** Handles the item immediately if the current batch has capacity, and queues it otherwise. */
+  enqueue(item: Item): void {
+    if (this.batchCount < BATCH_SIZE && this.queue.length === 0) {
+      this.batchCount += 1
+      this.handle(item)
+    } else {
+      this.queue.push(item)
+    }
+    if (this.isScheduled) return
+    this.isScheduled = true
+    this.schedule(this.runBatch)
+  }
+
+  private readonly runBatch = (): void => {
+    const batch = this.queue.splice(0, BATCH_SIZE)
+    this.batchCount = batch.length
+    for (const item of batch) this.handle(item)
+    this.isScheduled = batch.length > 0
+    if (this.isScheduled) this.schedule(this.runBatch)
+  }
+}

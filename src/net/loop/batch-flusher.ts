@@ -1,0 +1,22 @@
+/** An object that batches output during an event-loop iteration and writes it at the end. */
+export interface Flushable {
+  flushTurn(): void
+}
+
+/**
+ * Flushes all objects that batched output during this event-loop iteration. It uses one
+ * `setImmediate`, which runs after all readable sockets have been read and before the loop blocks.
+ */
+export class BatchFlusher {
+  private pending: Flushable[] = []
+  private readonly run = (): void => {
+    const due = this.pending
+    this.pending = []
+    for (const flushable of due) flushable.flushTurn()
+  }
+
+  /** Schedules a flush. `flushable` must not be added again until it has been flushed. */
+  add(flushable: Flushable): void {
+    if (this.pending.push(flushable) === 1) setImmediate(this.run)
+  }
+}

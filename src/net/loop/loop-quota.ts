@@ -1,0 +1,101 @@
+import type { Socket } from 'node:net'
+
+/** The CPU time that one client gets per event-loop iteration. */
+const CLIENT_QUOTA_MS = 1
+
+/**
+ * Overuse is carried into at most this many later iterations, since the process may have been
+ * suspended.
+ */
+const DEBT_ITERATIONS_MAX = 16
+
+/**
+ * One client's quota of event-loop time, for fairness. One read can cost a thousand times more than
+ * another of the same size, and Node reads up to 2 MiB per socket per iteration, so work is
+ * measured in time. Once the quota is used up, further work is deferred to a later iteration:
+ *
+ *     iteration 1:  ████████ a ████████ │ b │ c │      a has used two quotas
+ *     iteration 2:                      │ b │ c │
+ *     iteration 3:  ███ a ███           │ b │ c │
+ *
+ * This is not a rate limit: when nothing else is waiting, iterations follow each other immediately.
+ */
+export class LoopQuota {
+  readonly quotaMs: number
+  /** Reduced only after it reaches `quotaMs`, so that most iterations need no callback. */
+  private usedMs = 0
+  private readonly queue = new Set<() => void>()
+  private isRefillScheduled = false
+  private isServing = false
+
+  constructor(quotaMs = CLIENT_QUOTA_MS) {
+    this.quotaMs = quotaMs
+  }
+
+  /** Whether new work must be deferred with `wait`. */
+  get isExhausted(): boolean {
+    return this.usedMs >= this.quotaMs || (this.queue.size > 0 && !this.isServing)
+  }
+
+  /** Charges the time since `startMs`, a `performance.now()` timestamp, to the quota. */
+  charge(startMs: number): void {
+    this.usedMs += performance.now() - startMs
+    if (this.usedMs >= this.quotaMs) this.scheduleRefill()
+  }
+
+  /** Queues `resume` to run once, in FIFO order, in a later iteration that has quota left. */
+  wait(resume: () => void): void {
+    this.queue.add(resume)
+    this.scheduleRefill()
+  }
+
+  private scheduleRefill(): void {
+    if (this.isRefillScheduled) return
+    this.isRefillScheduled = true
+    setImmediate(() => this.refill())
+  }
+
+  private refill(): void {
+    const { queue, quotaMs } = this
+    this.isRefillScheduled = false
+    this.usedMs = Math.min(Math.max(0, this.usedMs - quotaMs), DEBT_ITERATIONS_MAX * quotaMs)
+    this.isServing = true
+    for (const resume of queue) {
+      if (this.usedMs >= quotaMs) break
+      queue.delete(resume)
+      resume()
+    }
+    this.isServing = false
+    if (queue.size > 0 || this.usedMs >= quotaMs) this.scheduleRefill()
+  }
+}
+
+/**
+ * Returns a socket 'data' listener that calls `read` within a quota. A deferred chunk is unshifted
+ * back into the socket, so it stays ahead of EOF and reaches the next listener if the socket is
+ * handed over in the meantime. While `isExempt` returns true, reads are neither deferred nor
+ * charged.
+ */
+export function readWithQuota(
+  socket: Socket,
+  quota: LoopQuota,
+  read: (chunk: Buffer) => void,
+  isExempt?: () => boolean,
+): (chunk: Buffer) => void {
+  const resume = (): void => {
+    if (socket.destroyed || !socket.listeners('data').includes(listener)) return
+    socket.resume()
+    while (!socket.isPaused() && socket.read() !== null);
+  }
+  const listener = (chunk: Buffer): void => {
+    if (isExempt?.() === true) return read(chunk)
+    if (quota.isExhausted) {
+      socket.pause().unshift(chunk)
+      return quota.wait(resume)
+    }
+    const startMs = performance.now()
+    read(chunk)
+    quota.charge(startMs)
+  }
+  return listener
+}

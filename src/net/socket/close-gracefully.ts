@@ -1,0 +1,27 @@
+import type { Socket } from 'node:net'
+
+/** The default time that a peer may keep sending after our last write. */
+const LINGER_MS = 2_000
+
+/** Roughly how much the peer may send while we linger. A flooding peer never stops on its own. */
+const LINGER_BYTES_MAX = 1_048_576
+const POLL_INTERVAL_MS = 50
+
+/**
+ * Performs a lingering close: flushes all writes, sends FIN, and discards incoming data for a
+ * while. Closing with unread input would make the kernel send RST, which can destroy the last
+ * response before the peer has read it (RFC 9112 §9.6).
+ */
+export function closeGracefully(socket: Socket, lingerMs = LINGER_MS): void {
+  socket.end(() => {
+    if (socket.destroyed) return
+    const { bytesRead } = socket
+    const deadlineMs = performance.now() + lingerMs
+    const timer = setInterval(() => {
+      const isExpired = performance.now() >= deadlineMs
+      if (isExpired || socket.bytesRead - bytesRead > LINGER_BYTES_MAX) socket.destroy()
+    }, POLL_INTERVAL_MS)
+    socket.once('close', () => clearInterval(timer))
+  })
+  socket.resume()
+}

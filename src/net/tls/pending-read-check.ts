@@ -1,0 +1,28 @@
+import type { Socket } from 'node:net'
+import { TLSSocket } from 'node:tls'
+
+/** A socket's native handle. It is a Node internal, and Node 20 lacks this method. */
+interface Handle {
+  hasPendingRead?: () => boolean
+}
+
+/**
+ * Prepares a new TLS connection for its first `node:http` request.
+ *
+ * Node 26 fails a request with "socket hang up" if data is already pending on the connection, since
+ * it could be mistaken for the response. The check looks at the TCP layer, so it also trips on
+ * handshake messages or session tickets from a fast server. This skips the first check only; reused
+ * connections are checked as usual.
+ */
+export function skipFirstPendingReadCheck<Connection extends Socket>(
+  socket: Connection,
+): Connection {
+  const { _handle: handle } = socket as Socket & { _handle?: Handle | null }
+  if (socket instanceof TLSSocket && handle?.hasPendingRead !== undefined) {
+    handle.hasPendingRead = () => {
+      delete handle.hasPendingRead
+      return false
+    }
+  }
+  return socket
+}

@@ -1,0 +1,26 @@
+/** A listener's load-balancing weight and failover priority within its endpoint. */
+export interface ListenerBalancing {
+  /**
+   * Relative weight, 0 to 100. With 0, the listener gets requests only if no other is reachable.
+   */
+  readonly weight: number
+  /** 1 to 100. A listener gets requests only while none with a lower number is available. */
+  readonly priority: number
+}
+
+export const WEIGHT_MAX = 100
+export const PRIORITY_MAX = 100
+
+export const DEFAULT_BALANCING: ListenerBalancing = { weight: WEIGHT_MAX, priority: 1 }
+
+export function isWeight(value: unknown): value is number {
+  return isIntegerInRange(value, 0, WEIGHT_MAX)
+}
+
+export function isPriority(value: unknown): value is number {
+  return isIntegerInRange(value, 1, PRIORITY_MAX)
+}
+
+function isIntegerInRange(value: unknown, min: number, max: number): value is number {
+  return Number.isInteger(value) && (value as number) >= min && (value as number) <= max
+}

@@ -1,0 +1,137 @@
+/**
+ * All of Piko's own HTTP headers, with their direction and meaning. "Listener" covers both agents
+ * and SDK programs. Peers often run different releases, so each side ignores unknown headers, and a
+ * header that must be understood is sent only to a peer that announced the matching feature
+ * (features.ts). A header's meaning never changes. Two Connection options are defined in
+ * late-trailers.ts.
+ */
+
+// Client → node, in a request to the proxy port. Other ports also read the token and tenant.
+
+/** The endpoint to route to. Takes precedence over the endpoint in the host name. */
+export const ENDPOINT_HEADER = 'x-piko-endpoint'
+/** The legacy spelling of ENDPOINT_HEADER, which nodes still accept. */
+export const LEGACY_ENDPOINT_HEADER = 'x-pico-endpoint'
+/** `Bearer <token>` for Piko, which leaves `Authorization` free for the service. */
+export const TOKEN_HEADER = 'x-piko-authorization'
+/** The tenant whose keys verify the token. */
+export const TENANT_HEADER = 'x-piko-tenant-id'
+/**
+ * Negotiates half-close in the WebSocket handshake of a TCP connection: the client offers it, and
+ * the node accepts in its 101. An empty message then means FIN. The Go Piko does not support it.
+ */
+export const HALF_CLOSE_HEADER = 'x-piko-half-close'
+/**
+ * In the WebSocket handshake of a TCP connection: the target in the endpoint's network (target.ts).
+ * The node echoes it in its 101. Older nodes ignore it, so the client closes the connection if the
+ * echo is missing.
+ */
+export const TARGET_HEADER = 'x-piko-target'
+
+// Node → client, in a response from the proxy port.
+
+/**
+ * Set to `proxy` when the proxy port rejects a TCP connection, or rejects the token of a request
+ * meant for another port. Tells Piko's programs which port rejected them.
+ */
+export const PORT_HEADER = 'x-piko-port'
+
+// Listener → node, in a tunnel handshake. The Go Piko sends none of these.
+
+/**
+ * Describes the listener: `id`, `name`, `version`, `platform`, `features`, `labels`, `affinity`,
+ * `timeout` and more (agent-announcement.ts). A Structured Field Dictionary (RFC 9651) of at most
+ * 1024 characters. A node ignores the whole header if it is malformed. Members must be strings,
+ * tokens, integers, booleans or lists of those: any other type makes an older node ignore the
+ * header, including the ID.
+ */
+export const AGENT_HEADER = 'x-piko-agent'
+/** Carries the `labels` member when it does not fit in AGENT_HEADER. */
+export const LABELS_HEADER = 'x-piko-labels'
+/**
+ * `js` means that the listener opens a new tunnel before closing the old one. For nodes that do not
+ * read AGENT_HEADER.
+ */
+export const CLIENT_HEADER = 'x-piko-client'
+/**
+ * Custom domains for the endpoint: `app.customer.com, *.eu.customer.com`. The node rejects hosts
+ * that the token does not allow. Nodes without `claimed-hosts` ignore the header.
+ */
+export const HOSTS_HEADER = 'x-piko-hosts'
+/** Percent-encoded IDs of nodes that the listener wants to avoid. A listed node responds 503. */
+export const AVOID_HEADER = 'x-piko-avoid'
+/** Asks the node to request a reconnect once the cluster has this many nodes. Defaults to 2. */
+export const WANTS_NODES_HEADER = 'x-piko-wants-nodes'
+/**
+ * Marks a deliberate extra tunnel to the same node, and gives the number that the listener already
+ * holds. A least-connections load balancer keeps picking that node until it has more connections.
+ */
+export const HOLDS_HEADER = 'x-piko-holds'
+/** `1` if the tunnel replaces one that a node asked the listener to leave. No event is emitted. */
+export const MOVES_HEADER = 'x-piko-moves'
+/**
+ * `1` marks a `piko doctor` connectivity test. The node answers pings briefly and registers no
+ * upstream. Older nodes treat it as a normal listener.
+ */
+export const PROBE_HEADER = 'x-piko-probe'
+
+// Node → listener, in the tunnel handshake response.
+
+/** The node's ID, percent-encoded. Also sent in rejections. The Go Piko does not send it. */
+export const NODE_HEADER = 'x-piko-node'
+/** The number of live nodes in the cluster. */
+export const CLUSTER_HEADER = 'x-piko-cluster'
+/** In a 503 that turns the listener away: how many other live nodes could accept its tunnel. */
+export const OTHER_NODES_HEADER = 'x-piko-other-nodes'
+/**
+ * The node's features, encoded as dictionary keys so that a feature can gain parameters later. Sent
+ * to listeners that sent AGENT_HEADER.
+ */
+export const NODE_FEATURES_HEADER = 'x-piko-features'
+/**
+ * A warning for the listener to log, for example about an endpoint that differs only in case. `%`
+ * and anything but printable ASCII are percent-encoded. Sent to listeners with `notices`.
+ */
+export const NOTICE_HEADER = 'x-piko-notice'
+/** The URL that clients use to reach the endpoint. Sent only if `proxy.public_url` is set. */
+export const PUBLIC_URL_HEADER = 'x-piko-public-url'
+/** The number of other machines that serve the endpoint through this node. Omitted if zero. */
+export const OTHER_MACHINES_HEADER = 'x-piko-other-machines'
+/**
+ * Milliseconds until the listener should send a fresh token on a stream that it opens
+ * (token-renewal.ts). Sent to listeners with `renews-token`.
+ */
+export const RENEW_IN_HEADER = 'x-piko-renew-in'
+
+// Node → listener, in a request. Clients cannot send these, and services never see them.
+
+/**
+ * Identifies the client's connection once it has attempted connection-bound authentication (NTLM,
+ * Negotiate). Sent to listeners with `connection-id`.
+ */
+export const CONNECTION_ID_HEADER = 'x-piko-connection-id'
+/**
+ * With CONNECTION_ID_HEADER, marks the head as a notice that the client's connection has closed.
+ */
+export const CONNECTION_OVER_HEADER = 'x-piko-connection-over'
+/**
+ * Marks the request as traced and gives the parent span. Sent to listeners with `returns-spans`.
+ */
+export const TRACE_HEADER = 'x-piko-trace'
+
+// Listener → node, in a response.
+
+/**
+ * In a 502 or 504 generated by the agent: why the service did not respond, in at most 255
+ * characters. Sent to nodes with `failure-reasons`. The header is listed in `Connection` so that
+ * any other proxy strips it, because clients must not see internal addresses.
+ */
+export const FAILURE_HEADER = 'x-piko-failure'
+
+// Node → node, in a request that `?forward=` proxies to another node's admin port.
+
+/**
+ * The percent-encoded ID of the node that should respond. Any other node responds 421 (RFC 9110
+ * §15.5.20). Nodes before 0.4.0 ignore the header.
+ */
+export const FOR_NODE_HEADER = 'x-piko-for-node'

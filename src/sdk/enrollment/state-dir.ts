@@ -1,0 +1,146 @@
+import { createPrivateKey, generateKeyPairSync, type KeyObject, randomUUID } from 'node:crypto'
+import {
+  closeSync,
+  existsSync,
+  fsyncSync,
+  linkSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
+import { dirname, join } from 'node:path'
+import { isAgentName } from '../../protocol/enrollment.ts'
+import { isObject, tryParseJson } from '../../std/shape.ts'
+import { PikoError } from '../connect/piko-error.ts'
+
+/**
+ * The files in an enrolled agent's state directory, which hold all of its state:
+ *
+ *     agent.key        its private key
+ *     agent.name       the name that the cluster last had for that key
+ *     agent.receipt    proof of what the cluster granted to that key, in case the cluster loses it
+ */
+const KEY_FILE = 'agent.key'
+const NAME_FILE = 'agent.name'
+const RECEIPT_FILE = 'agent.receipt'
+
+/** Nodes issue smaller receipts. A larger one is corrupt and might not fit in a request. */
+const RECEIPT_BYTES_MAX = 8_192
+
+export function hasIdentityKey(stateDir: string): boolean {
+  return existsSync(join(stateDir, KEY_FILE))
+}
+
+/**
+ * Loads or creates the agent's Ed25519 private key. A new key is persisted before it is sent to any
+ * node, so an enrollment is never lost. Throws a PikoError.
+ */
+export function loadOrCreateKey(stateDir: string, mayCreate: boolean): KeyObject {
+  const path = join(stateDir, KEY_FILE)
+  const isNew = !existsSync(path)
+  if (isNew && !mayCreate) {
+    throw new PikoError('invalid-option', `${path} does not exist: enroll with a join key first`)
+  }
+  try {
+    if (isNew) createKey(path)
+    const key = createPrivateKey(readFileSync(path))
+    if (key.asymmetricKeyType !== 'ed25519') throw new Error('it is not an Ed25519 key')
+    return key
+  } catch (cause) {
+    const text = `${path} cannot be ${isNew ? 'written' : 'read as a private key'}`
+    throw new PikoError('invalid-option', text, { cause })
+  }
+}
+
+/** Returns the stored agent name, or undefined if it is missing or corrupt. */
+export function loadName(stateDir: string): string | undefined {
+  try {
+    const name = readFileSync(join(stateDir, NAME_FILE), 'utf8').trim()
+    return isAgentName(name) ? name : undefined
+  } catch {
+    return undefined
+  }
+}
+
+/**
+ * Stores the agent name. Never throws: the directory may be read-only, and nodes can supply the
+ * name.
+ */
+export function saveName(stateDir: string, name: string): void {
+  if (loadName(stateDir) !== name) tryWriteLine(join(stateDir, NAME_FILE), name)
+}
+
+/**
+ * Returns the stored receipt, or undefined if it is missing or corrupt. It is opaque to the agent.
+ */
+export function loadReceipt(stateDir: string): object | undefined {
+  try {
+    const bytes = readFileSync(join(stateDir, RECEIPT_FILE))
+    const receipt = bytes.length <= RECEIPT_BYTES_MAX && tryParseJson(bytes.toString())
+    return isObject(receipt) ? receipt : undefined
+  } catch {
+    return undefined
+  }
+}
+
+/** Stores the receipt. Never throws, like `saveName`. */
+export function saveReceipt(stateDir: string, receipt: object): void {
+  const text = JSON.stringify(receipt)
+  if (JSON.stringify(loadReceipt(stateDir)) !== text)
+    tryWriteLine(join(stateDir, RECEIPT_FILE), text)
+}
+
+function tryWriteLine(path: string, line: string): void {
+  try {
+    writeAtomically(path, `${line}\n`, (tempPath) => renameSync(tempPath, path))
+  } catch {
+    // The write is retried with the next token.
+  }
+}
+
+/** Creates the key file atomically. If two processes race, the first one wins. */
+function createKey(path: string): void {
+  const { privateKey } = generateKeyPairSync('ed25519')
+  mkdirSync(dirname(path), { recursive: true, mode: 0o700 })
+  // A leftover receipt would make the new key pair look previously enrolled.
+  rmSync(join(dirname(path), RECEIPT_FILE), { force: true })
+  writeAtomically(path, privateKey.export({ type: 'pkcs8', format: 'pem' }), (tempPath) => {
+    try {
+      linkSync(tempPath, path)
+    } catch {
+      // Some file systems do not support hard links.
+      if (!existsSync(path)) renameSync(tempPath, path)
+    }
+  })
+}
+
+/**
+ * Writes and fsyncs a temporary file next to `path`, then calls `publish` to move it into place.
+ */
+function writeAtomically(
+  path: string,
+  content: string | Buffer,
+  publish: (tempPath: string) => void,
+): void {
+  const tempPath = `${path}.${randomUUID()}`
+  try {
+    writeFileSync(tempPath, content, { mode: 0o600, flag: 'wx' })
+    fsyncPath(tempPath, 'r+')
+    publish(tempPath)
+  } finally {
+    rmSync(tempPath, { force: true })
+  }
+  if (process.platform !== 'win32') fsyncPath(dirname(path), 'r')
+}
+
+function fsyncPath(path: string, flags: string): void {
+  const descriptor = openSync(path, flags)
+  try {
+    fsyncSync(descriptor)
+  } finally {
+    closeSync(descriptor)
+  }
+}

@@ -1,0 +1,118 @@
+import { Socket } from 'node:net'
+import { pipeline } from 'node:stream'
+import type { ServiceFailure } from '../protocol/service-failure.ts'
+import type { HeadRewrite } from '../net/http/head-rewrite.ts'
+import type { HealthCheck } from '../net/pool/health-check.ts'
+import { describeServiceFailure, DIAL_TIMEOUT_MS } from '../net/socket/dial-failure.ts'
+import {
+  type ServiceDialer,
+  type SocketAddress,
+  SocketDialer,
+  parseUnixPath,
+} from '../net/socket/socket-dialer.ts'
+import { TcpConnection } from '../net/socket/tcp-connection.ts'
+import type { ClientTlsOptions } from '../net/tls/client-tls.ts'
+import { TlsDialer } from '../net/tls/tls-dialer.ts'
+import { parseHostPort, parsePort } from '../std/host-port.ts'
+import type { Stream } from '../yamux/session.ts'
+import type { Connection } from './connection.ts'
+import { readTls } from './connect/connect-target.ts'
+import { PikoError } from './connect/piko-error.ts'
+import { RewrittenStream } from './rewritten-stream.ts'
+
+/** A service behind a listener, and how to connect to it. */
+export interface ForwardedService {
+  readonly address: SocketAddress
+  readonly dialer: ServiceDialer
+  readonly rewrite?: HeadRewrite | undefined
+  readonly check?: HealthCheck | undefined
+}
+
+/**
+ * Forwards a listener's connections to a TCP service. Bytes are unchanged unless `rewrite` is set.
+ */
+export class ServiceForwarder {
+  private readonly service: ForwardedService
+  private readonly onFailure: (failure: ServiceFailure) => void
+  private readonly connections = new Set<TcpConnection>()
+
+  /** `onFailure` is called when the service is unreachable or sends nothing. */
+  constructor(service: ForwardedService, onFailure: (failure: ServiceFailure) => void) {
+    this.service = service
+    this.onFailure = onFailure
+  }
+
+  /** Number of open connections. */
+  get size(): number {
+    return this.connections.size
+  }
+
+  /** Forwards a stream. If the service is unreachable, the node retries on another listener. */
+  accept(stream: Stream, halfCloses: boolean): void {
+    const { rewrite, check } = this.service
+    if (check?.failure !== undefined) return stream.decline(check.failure)
+    const refused = (reason: string): void => {
+      this.onFailure({ cause: 'service_failed', reason })
+      stream.reset(reason)
+      connection.abort()
+    }
+    const serviceStream =
+      rewrite === undefined ? stream : new RewrittenStream(stream, { rewrite, refused })
+    const connection: TcpConnection = new TcpConnection(serviceStream, {
+      service: this.service.address,
+      dialer: this.service.dialer,
+      halfCloses,
+      timeoutMs: DIAL_TIMEOUT_MS,
+      closed: (closed, failure) => {
+        this.connections.delete(closed)
+        if (failure !== undefined) this.onFailure(failure)
+      },
+    })
+    this.connections.add(connection)
+  }
+
+  /** Forwards a connection that was already accepted. Resets it if the service is unreachable. */
+  adopt(accepted: Connection): void {
+    const { address, dialer } = this.service
+    dialer.dial(address, {}, (result) => {
+      if (result instanceof Socket) pipeline(accepted, result, accepted, () => {})
+      else {
+        const reason = describeServiceFailure(result, address, dialer)
+        this.onFailure({ cause: 'service_unreachable', reason })
+        accepted.destroy(result)
+      }
+    })
+  }
+
+  /** Resets all connections. */
+  abort(): void {
+    for (const connection of this.connections) connection.abort()
+    this.connections.clear()
+  }
+}
+
+/**
+ * Parses a TCP service address: a local port, `host:port`, `http://host:port`, `https://host:port`
+ * for TLS, or a Unix socket path. `tls` configures certificate verification. Throws a PikoError if
+ * either argument is invalid.
+ */
+export function parseService(
+  service: string | number | URL,
+  tls: ClientTlsOptions = {},
+): ForwardedService {
+  const text = String(service)
+  const [, scheme = '', authority = text] = /^(https?):\/\/([^/?#@]+)\/?$/i.exec(text) ?? []
+  const isTls = scheme.toLowerCase() === 'https'
+  const dialer = isTls ? new TlsDialer(readTls('serviceTls', tls)) : new SocketDialer()
+  const path = text.startsWith('/') ? text : parseUnixPath(text)
+  if (path !== undefined) return { address: { path }, dialer }
+  const port = parsePort(authority)
+  const hasPort = scheme === '' || /:\d+$/.test(authority)
+  const hostPort = hasPort ? authority : `${authority}:${isTls ? 443 : 80}`
+  const address = port === undefined ? parseHostPort(hostPort) : { host: '', port }
+  if (address !== undefined)
+    return { address: { ...address, host: address.host || 'localhost' }, dialer }
+  const forms =
+    'a port, host:port, an http or https URL without a path, or the path of a Unix socket'
+  throw new PikoError('invalid-option', `address: ${text} is not ${forms}`)
+}

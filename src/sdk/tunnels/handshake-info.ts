@@ -1,0 +1,84 @@
+import type { IncomingHttpHeaders } from 'node:http'
+import { NO_FEATURES } from '../../protocol/features.ts'
+import type { Features, NodeFeature } from '../../protocol/features.ts'
+import {
+  CLUSTER_HEADER,
+  NODE_FEATURES_HEADER,
+  NODE_HEADER,
+  NOTICE_HEADER,
+  OTHER_MACHINES_HEADER,
+  PUBLIC_URL_HEADER,
+  RENEW_IN_HEADER,
+} from '../../protocol/piko-headers.ts'
+import { parseNodeFeatures } from '../../protocol/node-announcement.ts'
+import { parseNotice } from '../../protocol/node-notice.ts'
+import { parseRenewIn } from '../../protocol/token-renewal.ts'
+
+/** What a handshake response reports about the node and its cluster. */
+export interface HandshakeInfo {
+  /** The node's percent-encoded ID. Undefined with the Go Piko. */
+  readonly node: string | undefined
+  /** The number of live nodes in the cluster. */
+  readonly clusterNodes: number
+  readonly features: Features<NodeFeature>
+  /** A warning for the listener's operator. */
+  readonly notice: string | undefined
+  /** The URL that clients use to reach the endpoint, or undefined if the node does not know it. */
+  readonly publicUrl: string | undefined
+  /** The number of other machines that serve the endpoint. */
+  readonly otherMachines: number
+  /** Time until the node wants a fresh token on the tunnel. Infinite if it never does. */
+  readonly renewInMs: number
+}
+
+export const NO_HANDSHAKE_INFO: HandshakeInfo = {
+  node: undefined,
+  clusterNodes: 1,
+  features: NO_FEATURES,
+  notice: undefined,
+  publicUrl: undefined,
+  otherMachines: 0,
+  renewInMs: Number.POSITIVE_INFINITY,
+}
+
+export function parseHandshakeInfo(headers: IncomingHttpHeaders): HandshakeInfo {
+  const node = headers[NODE_HEADER]
+  const count = Number(headers[CLUSTER_HEADER])
+  return {
+    node: typeof node === 'string' ? node : undefined,
+    clusterNodes: Number.isSafeInteger(count) ? count : 1,
+    features: parseNodeFeatures(headers[NODE_FEATURES_HEADER]),
+    notice: parseNotice(headers[NOTICE_HEADER]),
+    publicUrl: parsePublicUrl(headers[PUBLIC_URL_HEADER]),
+    otherMachines: parseOtherMachines(headers[OTHER_MACHINES_HEADER]),
+    renewInMs: parseRenewIn(headers[RENEW_IN_HEADER]),
+  }
+}
+
+/** Returns the node details to include in a listener's log. */
+export function toNodeLogFields({
+  node,
+  publicUrl,
+}: HandshakeInfo): Readonly<Record<string, string>> {
+  return {
+    ...(node !== undefined && { node }),
+    ...(publicUrl !== undefined && { 'public-url': publicUrl }),
+  }
+}
+
+/** Longer public URLs are ignored. */
+const URL_CHARACTERS_MAX = 1024
+
+/** Printable ASCII, like any serialized URL, so that it is safe to print in logs and terminals. */
+const PLAIN_URL = /^https?:\/\/[!-~]+$/
+
+/** Parses `x-piko-public-url`. Returns undefined if it is missing, malformed or too long. */
+function parsePublicUrl(header: unknown): string | undefined {
+  if (typeof header !== 'string' || header.length > URL_CHARACTERS_MAX) return undefined
+  return PLAIN_URL.test(header) ? header : undefined
+}
+
+/** Parses `x-piko-other-machines`. Returns 0 if it is missing or malformed. */
+function parseOtherMachines(header: unknown): number {
+  return typeof header === 'string' && /^\d{1,6}$/.test(header) ? Number(header) : 0
+}

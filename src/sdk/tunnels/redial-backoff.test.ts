@@ -1,0 +1,129 @@
+import { expect, test } from 'vitest'
+import { seededRandom } from '../../std/prng.ts'
+import { RedialBackoff } from './redial-backoff.ts'
+
+function total(delayMs: () => number, count: number): number {
+  return Array.from({ length: count }, delayMs).reduce((sum, ms) => sum + ms, 0)
+}
+
+function search(redial: RedialBackoff, count: number): number {
+  return total(() => redial.nextSearchDelayMs(), count)
+}
+
+const DIAL_MS = 20
+
+/**
+ * Simulates a least-connections load balancer with two nodes. Each node starts with tunnels from
+ * `count` listeners, and so with equal connection counts. Returns how long it takes for every
+ * listener to reach the other node.
+ */
+function swapMs(count: number, seed: number): number {
+  const random = seededRandom(seed)
+  const connections: [number, number] = [1_000, 1_000]
+  const searching = Array.from({ length: 2 * count }, (_, i) => {
+    const node: 0 | 1 = i % 2 === 0 ? 0 : 1
+    return {
+      node,
+      held: 0,
+      dialsAtMs: random() * 100,
+      redial: new RedialBackoff(undefined, random),
+    }
+  })
+  let nowMs = 0
+  for (let turn: 0 | 1 = 0; searching.length > 0; turn = turn === 0 ? 1 : 0) {
+    searching.sort((a, b) => b.dialsAtMs - a.dialsAtMs)
+    const listener = searching.at(-1) as (typeof searching)[0]
+    const { node, redial } = listener
+    nowMs = listener.dialsAtMs
+    const [first, second] = connections
+    const reached = first === second ? turn : second < first ? 1 : 0
+    if (reached !== node) {
+      connections[reached] += 1
+      connections[node] -= listener.held
+      searching.pop()
+      continue
+    }
+    if (redial.isStuck) {
+      connections[node] += 1
+      listener.held += 1
+    }
+    listener.dialsAtMs += DIAL_MS + redial.nextSearchDelayMs()
+    if (!redial.isStuck) {
+      connections[node] -= listener.held
+      listener.held = 0
+    }
+  }
+  return nowMs
+}
+
+test('RedialBackoff: a tunnel searching for another node dials seven times within 3 s', () => {
+  expect(search(new RedialBackoff(undefined, () => 0.999), 7)).toBeLessThan(3_000)
+  expect(search(new RedialBackoff(undefined, () => 0), 7)).toBeGreaterThan(500)
+})
+
+test('RedialBackoff: a long search slows to two dials every 2 to 6 s, and finally to two a minute', () => {
+  const redial = new RedialBackoff(undefined, () => 0.5)
+  search(redial, 58)
+  expect(search(redial, 2)).toBe(4_000)
+  expect([redial.isStuck, search(redial, 2)]).toEqual([false, 60_000])
+  search(redial, 1_000)
+  expect([redial.isStuck, search(redial, 2)]).toEqual([false, 60_000])
+})
+
+test.each([1, 5, 30])(
+  'RedialBackoff: %d listeners on each of two nodes all reach the other node in time',
+  (count) => {
+    const slow = Array.from({ length: 300 }, (_, seed) => ({ seed, ms: swapMs(count, seed) }))
+    expect(slow.filter(({ ms }) => ms > 5_000)).toEqual([])
+  },
+)
+
+test('RedialBackoff: search and failure delays grow independently', () => {
+  const redial = new RedialBackoff(undefined, () => 0)
+  search(redial, 20)
+  expect(redial.nextFailureDelayMs()).toBe(100)
+  total(() => redial.nextFailureDelayMs(), 20)
+  redial.resetFailures()
+  redial.resetSearch()
+  expect([redial.nextFailureDelayMs(), search(redial, 2)]).toEqual([100, 130])
+})
+
+test('RedialBackoff: jitter spreads out the dials of tunnels that were lost together', () => {
+  const delays = [0, 0.5, 0.999].map((random) => {
+    const redial = new RedialBackoff(undefined, () => random)
+    total(() => redial.nextFailureDelayMs(), 5)
+    return redial.nextFailureDelayMs()
+  })
+  expect(delays).toEqual([1_600, 2_520, 3_518])
+})
+
+test('RedialBackoff: isStuck becomes true after two dials, but only for a while', () => {
+  const redial = new RedialBackoff()
+  const stuck = Array.from({ length: 20 }, () => {
+    redial.nextSearchDelayMs()
+    return redial.isStuck
+  })
+  expect(stuck.indexOf(true)).toBe(1)
+  expect(stuck.lastIndexOf(true)).toBe(13)
+})
+
+test('RedialBackoff: isStuck becomes true again in each round of a long search', () => {
+  const redial = new RedialBackoff(undefined, () => 0.5)
+  const stuck = Array.from({ length: 60 }, () => {
+    redial.nextSearchDelayMs()
+    return redial.isStuck
+  })
+  expect(stuck.slice(15, 20)).not.toContain(true)
+  expect(stuck.slice(21, 34)).not.toContain(false)
+  expect(stuck.slice(41, 54)).not.toContain(false)
+})
+
+test.each([
+  ['2', 2_500],
+  ['3600', 10_000],
+  ['Fri, 31 Dec 1999 23:59:59 GMT', 0],
+  ['-1', 0],
+  [undefined, 0],
+])('RedialBackoff: Retry-After %s gives a delay of %i ms', (field, delayMs) => {
+  expect(new RedialBackoff(undefined, () => 0.5).retryAfterDelayMs(field)).toBe(delayMs)
+})

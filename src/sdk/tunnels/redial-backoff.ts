@@ -1,0 +1,99 @@
+import { Backoff, exponentialDelayMs, RECONNECT_BACKOFF } from '../../std/backoff.ts'
+import type { BackoffOptions } from '../../std/backoff.ts'
+import type { Random } from '../../std/prng.ts'
+
+/**
+ * Backoff between pairs of dials while searching for another node. Being turned away is not a
+ * failure: behind a load balancer with three nodes, every third dial reaches the wrong node. The
+ * delay grows in case the balancer always picks the same node.
+ *
+ * The second dial of a pair follows immediately. A least-connections balancer sends it to another
+ * node, because the first dial has just added a connection to this one. After a pause, dials from a
+ * listener that is searching for this node could have evened out the counts again.
+ */
+const SEARCH_BACKOFF = { minMs: 200, maxMs: 4_000, factor: 1.3 } as const
+
+/**
+ * In each round of ROUND_DIALS dials, the listener keeps its connections open from dial STUCK_FROM
+ * to dial STUCK_UNTIL, to make the load balancer pick another node. It tries this in every round,
+ * since the cluster may have changed.
+ */
+const STUCK_FROM = 2
+const STUCK_UNTIL = 15
+const ROUND_DIALS = 20
+
+/**
+ * After three rounds, assume that the URL points to a single node. The listener then keeps no extra
+ * connections and dials only rarely.
+ */
+const SEARCH_DIALS_MAX = 3 * ROUND_DIALS
+const SLOW_SEARCH_MS = 60_000
+
+/** Computes the delays before a tunnel's next dial. */
+export class RedialBackoff {
+  private readonly failureBackoff: Backoff
+  private readonly minMs: number
+  private readonly maxMs: number
+  private readonly random: Random
+  private searchDials = 0
+
+  constructor(options: BackoffOptions = RECONNECT_BACKOFF, random: Random = Math.random) {
+    this.failureBackoff = new Backoff(options, random)
+    this.minMs = options.minMs
+    this.maxMs = options.maxMs
+    this.random = random
+  }
+
+  /**
+   * Returns the backoff after a failed dial or a lost tunnel, with up to 50% jitter. If many
+   * tunnels were lost together, one of them soon finds a recovered node and wakes the others.
+   */
+  nextFailureDelayMs(): number {
+    const delayMs = this.failureBackoff.nextMs() * (0.5 + this.random() / 2)
+    return Math.round(Math.max(this.minMs, delayMs))
+  }
+
+  /**
+   * Returns the delay that Retry-After requests, capped at the maximum backoff, plus up to 50%
+   * jitter. Returns 0 unless the header is a number of seconds.
+   */
+  retryAfterDelayMs(retryAfter: string | undefined): number {
+    if (retryAfter === undefined || !/^\d{1,9}$/.test(retryAfter)) return 0
+    return Math.round(Math.min(this.maxMs, Number(retryAfter) * 1_000) * (1 + this.random() / 2))
+  }
+
+  /** Returns the delay before the next dial in the search for another node. */
+  nextSearchDelayMs(): number {
+    const delayMs =
+      this.searchDials < SEARCH_DIALS_MAX
+        ? exponentialDelayMs(this.searchDials, SEARCH_BACKOFF)
+        : SLOW_SEARCH_MS
+    this.searchDials += 1
+    const isSecondNext = this.searchDials % 2 === 1
+    if (isSecondNext) return 0
+    // Add jitter, since a round-robin balancer could otherwise keep two listeners on the same
+    // nodes.
+    return Math.round(delayMs * (0.5 + this.random()))
+  }
+
+  /**
+   * True if the load balancer seems to always pick the same node, as a least-connections balancer
+   * does until that node has more connections. The listener then keeps its connections to that node
+   * open.
+   */
+  get isStuck(): boolean {
+    if (this.searchDials >= SEARCH_DIALS_MAX) return false
+    const dials = this.searchDials % ROUND_DIALS
+    return dials >= STUCK_FROM && dials < STUCK_UNTIL
+  }
+
+  /** Ends the search. Called when a node accepts the tunnel. */
+  resetSearch(): void {
+    this.searchDials = 0
+  }
+
+  /** Resets the failure backoff. Called once a tunnel has stayed open for a while. */
+  resetFailures(): void {
+    this.failureBackoff.reset()
+  }
+}

@@ -1,0 +1,64 @@
+import { RepeatFilter } from '../std/repeat-filter.ts'
+import type { ClientLogger } from './connect/connect-options.ts'
+import { callUserCode } from './call-user-code.ts'
+
+type Level = keyof ClientLogger
+type LogFields = Readonly<Record<string, unknown>>
+
+/** Identifies pino loggers, whose methods take the fields before the message. */
+const PINO = Symbol.for('pino.serializers')
+
+/** Wraps the application's logger for use by the SDK. `callUserCode` handles its exceptions. */
+export function wrapUserLogger(logger: ClientLogger | undefined): ClientLogger | undefined {
+  return logger === undefined || logger instanceof UserLogger ? logger : new UserLogger(logger)
+}
+
+class UserLogger implements ClientLogger {
+  private readonly logger: ClientLogger
+  private readonly isPino: boolean
+
+  constructor(logger: ClientLogger) {
+    this.logger = logger
+    this.isPino = PINO in logger
+  }
+
+  debug(message: string, fields?: LogFields): void {
+    this.write('debug', message, fields)
+  }
+
+  info(message: string, fields?: LogFields): void {
+    this.write('info', message, fields)
+  }
+
+  warn(message: string, fields?: LogFields): void {
+    this.write('warn', message, fields)
+  }
+
+  error(message: string, fields?: LogFields): void {
+    this.write('error', message, fields)
+  }
+
+  private write(level: Level, message: string, fields: LogFields = {}): void {
+    const { logger, isPino } = this
+    callUserCode(() => {
+      if (isPino) (logger[level] as unknown as PinoMethod).call(logger, fields, message)
+      else logger[level](message, fields)
+    })
+  }
+}
+
+type PinoMethod = (fields: LogFields, message: string) => void
+
+/** Limits each warning to once a minute, since a process's listeners often fail the same way. */
+const PROCESS_WARNINGS = new RepeatFilter(60_000)
+
+/**
+ * Warns about a condition that would otherwise look like a hang. Without a logger, emits a process
+ * warning, which Node prints to stderr, deduplicated by message and URL.
+ */
+export function warn(logger: ClientLogger | undefined, message: string, fields: LogFields): void {
+  if (logger !== undefined) return logger.warn(message, fields)
+  if (!PROCESS_WARNINGS.isNew(`${message} ${String(fields['url'])}`, performance.now())) return
+  const details = Object.entries(fields).map(([name, value]) => `${name}=${String(value)}`)
+  process.emitWarning(`${message} (${details.join(', ')})`, 'PikoWarning')
+}

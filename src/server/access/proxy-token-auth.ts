@@ -1,0 +1,201 @@
+import type { CallerSettings } from '../../auth/caller-settings.ts'
+import { type Credentials, findCredentials, hasTenantHeader } from '../../auth/credentials.ts'
+import { DENIALS, type Denied, denyEndpoint } from '../../auth/denial.ts'
+import { allows, type Grant } from '../../auth/grant.ts'
+import { UNKNOWN_ISSUER } from '../../auth/issuer-verifiers.ts'
+import { whenResolved } from '../../auth/port-gate.ts'
+import type { ProxyGate } from '../../auth/proxy-gate.ts'
+import type { LocalReply } from '../../net/http/local-reply.ts'
+import { tagProxyPort, wrongPortResponse } from '../../net/http/port-routes.ts'
+import { unverifiedClaims } from '../../net/http/token-claims.ts'
+import { splitRouteKey } from '../tenants/route-key.ts'
+import type { AccessCheck, TokenResult } from './access-check.ts'
+import type { Proof } from './access-method.ts'
+import type { Verdict } from './access-request.ts'
+import { callerFromClaims } from './caller.ts'
+
+/**
+ * A failure on one of these claims shows that the token is meant for someone else, such as the
+ * service.
+ */
+const FOREIGN_CLAIMS: ReadonlySet<string> = new Set(['kid', 'alg', 'iss', 'aud', UNKNOWN_ISSUER])
+
+/**
+ * Caller settings for statically configured keys. The operator or tenant signs these tokens, so the
+ * email claim is trusted.
+ */
+const STATIC_KEY_CALLER_SETTINGS: CallerSettings = {
+  nameClaim: '',
+  emailClaim: '',
+  groupsClaim: '',
+  trustEmail: true,
+}
+
+const ANONYMOUS_PROOF: Proof = { method: 'token', caller: undefined }
+
+/**
+ * Authenticates Piko tokens on the proxy port. Applies when no access rule matches, or when a rule
+ * allows `token`.
+ */
+export class ProxyTokenAuth {
+  private readonly gate: ProxyGate
+  /** Caches the proof for each grant. A grant lives as long as its token is cached. */
+  private readonly proofs = new WeakMap<Grant, Proof>()
+
+  constructor(gate: ProxyGate) {
+    this.gate = gate
+  }
+
+  /**
+   * Verifies the token and determines the tenant. Only an unknown tenant is rejected here, since a
+   * rule may still admit the request by another method.
+   */
+  authenticate(check: AccessCheck): Verdict | Promise<Verdict> {
+    const { gate } = this
+    const { request, tenantId: hostTenantId } = check
+    if (request.protocol === 'TLS') {
+      check.tenantId ||= gate.findTenantByHost(request.host)
+      return undefined
+    }
+    if (gate.isOpen && hostTenantId === '' && !hasTenantHeader(request.headers)) return undefined
+    const credentials = findCredentials(request.headers, check.clientAddress)
+    return whenResolved(this.verify(credentials, request.host, hostTenantId), (outcome) => {
+      check.token = { credentials, outcome }
+      // The tenant claim of a rejected token is not trusted.
+      check.tenantId =
+        'refused' in outcome
+          ? hostTenantId || credentials.tenantId || gate.findTenantByHost(request.host)
+          : outcome.tenantId
+      const isUnknown = 'refused' in outcome && outcome.refused === 'unknown-tenant'
+      return isUnknown ? this.refuse(check, outcome) : undefined
+    })
+  }
+
+  /**
+   * Checks whether an open connection's token has since been revoked. Expiry is enforced only for
+   * share links.
+   */
+  recheckRevocation(check: AccessCheck): undefined {
+    const { token } = check
+    if (token === undefined || check.original === undefined) return
+    check.token = { ...token, outcome: this.gate.recheck(token.outcome) }
+  }
+
+  /** Enforces `proxy.auth`. Returns the denial, or undefined if the request is authorized. */
+  authorize(check: AccessCheck): Verdict {
+    const denied = findDenial(check)
+    const { linkRefusal, original } = check
+    if (denied === undefined) return undefined
+    if (linkRefusal === undefined || hasBearer(check)) return this.refuse(check, denied)
+    if (original === undefined) this.gate.refuse(linkRefusal.denied ?? denied)
+    return linkRefusal.reply
+  }
+
+  /**
+   * Rejects an invalid Piko token even where no token is required. Its tenant cannot be determined,
+   * so the request may be meant for another tenant's endpoint with the same name.
+   */
+  rejectInvalidToken(check: AccessCheck): Verdict {
+    const { token, original } = check
+    if (token === undefined || !('refused' in token.outcome) || !mayBePikoToken(token))
+      return undefined
+    const isAlreadyAdmitted = original !== undefined && token.outcome.refused !== 'revoked-token'
+    return isAlreadyAdmitted ? undefined : this.refuse(check, token.outcome)
+  }
+
+  /**
+   * Returns the proof for a rule that allows `token`, or undefined unless a valid token covers the
+   * endpoint.
+   */
+  getProof(check: AccessCheck): Proof | undefined {
+    const grant = getGrant(check)
+    const rawToken = check.token?.credentials.token
+    if (grant === undefined || typeof rawToken !== 'string' || findDenial(check)) return undefined
+    // A tenant signs its own tokens, so on a shared endpoint it could claim any identity.
+    if (check.tenantId !== splitRouteKey(check.routeKey).tenantId) return ANONYMOUS_PROOF
+    const cached = this.proofs.get(grant)
+    if (cached !== undefined) return cached
+    const caller = callerFromClaims(
+      unverifiedClaims(rawToken),
+      grant.callerSettings ?? STATIC_KEY_CALLER_SETTINGS,
+    )
+    const proof = { method: 'token', caller } as const
+    this.proofs.set(grant, proof)
+    return proof
+  }
+
+  /**
+   * `hostTenantId` is the tenant that a host rule assigns to the host, if any. All other tenants
+   * are rejected.
+   */
+  private verify(
+    credentials: Credentials,
+    host: string,
+    hostTenantId: string,
+  ): ReturnType<ProxyGate['examine']> {
+    if (hostTenantId === '') return this.gate.examine(credentials, host)
+    if (credentials.tenantId !== '' && credentials.tenantId !== hostTenantId) {
+      return { refused: 'unknown-tenant' }
+    }
+    return this.gate.examine({ ...credentials, tenantId: hostTenantId }, host)
+  }
+
+  /**
+   * Counts the denial and builds the reply. An agent or CLI that connected to the wrong port is
+   * told so, or it would suspect its token.
+   */
+  private refuse({ request, original }: AccessCheck, denied: Denied): LocalReply {
+    if (original === undefined) this.gate.refuse(denied)
+    const reply = DENIALS[denied.refused]
+    return wrongPortResponse('proxy', request.target) === undefined ? reply : tagProxyPort(reply)
+  }
+}
+
+/** Returns the grant of the request's token, if the token was verified. */
+export function getGrant({ token }: AccessCheck): Grant | undefined {
+  return token === undefined || 'refused' in token.outcome ? undefined : token.outcome.grant
+}
+
+/** Whether the port has no keys with which to verify a token. */
+export function lacksKeys({ token }: AccessCheck): boolean {
+  return token === undefined || (!('refused' in token.outcome) && token.outcome.grant === undefined)
+}
+
+/** Whether the request has a bearer token, for Piko or for anyone else. */
+export function hasBearer({ token }: AccessCheck): boolean {
+  return typeof token?.credentials.token === 'string'
+}
+
+/** Whether the request has a Piko bearer token, valid or not. */
+export function hasPikoToken({ token }: AccessCheck): boolean {
+  return token !== undefined && mayBePikoToken(token)
+}
+
+/** Whether the Authorization header holds a Piko token, which must be hidden from the service. */
+export function hasPikoTokenInAuthorization({ token }: AccessCheck): boolean {
+  return token?.credentials.field === 'authorization' && mayBePikoToken(token)
+}
+
+function findDenial({ token, request: { endpointId } }: AccessCheck): Denied | undefined {
+  if (token === undefined) return undefined
+  const { outcome } = token
+  if ('refused' in outcome) return outcome
+  const { grant } = outcome
+  if (grant === undefined || endpointId === undefined) return undefined
+  return allows(grant, 'connect', endpointId)
+    ? undefined
+    : denyEndpoint(grant, 'connect', endpointId)
+}
+
+/**
+ * Whether the token is a Piko token, valid or not. Also true while the keys cannot rule that out.
+ */
+function mayBePikoToken({ credentials, outcome }: TokenResult): boolean {
+  if (!('refused' in outcome)) return outcome.grant !== undefined
+  return typeof credentials.token === 'string' && !isForeign(outcome)
+}
+
+function isForeign({ refused, failed }: Denied): boolean {
+  if (refused === 'unknown-key') return true
+  return refused === 'invalid-token' && (failed === undefined || FOREIGN_CLAIMS.has(failed.claim))
+}

@@ -1,0 +1,207 @@
+import { DENIALS } from '../../../auth/denial.ts'
+import { whenResolved } from '../../../auth/port-gate.ts'
+import type { RevokedTokens } from '../../../auth/revoked-tokens.ts'
+import type { RouteKey } from '../../../cluster/route-key.ts'
+import { headerValue } from '../../../http/headers.ts'
+import { type LocalReply, requestError } from '../../../net/http/local-reply.ts'
+import { CidrSet } from '../../../net/limits/cidr-set.ts'
+import type { EdgeRequest } from '../../edge/edge-request.ts'
+import type { AccessCheck } from '../access-check.ts'
+import type { AccessMethod, Proof } from '../access-method.ts'
+import type { Verdict } from '../access-request.ts'
+import type { Caller } from '../caller.ts'
+import { hasBearer, lacksKeys, type ProxyTokenAuth } from '../proxy-token-auth.ts'
+import { authorizesClients, checkPortReplacesToken } from '../tcp-port.ts'
+import { findUnmetCondition } from './claim-conditions.ts'
+import type { AccessRule, AccessMethodName } from './settings.ts'
+
+export interface RuleEvaluatorOptions {
+  readonly methods: ReadonlyMap<string, AccessMethod>
+  readonly token: ProxyTokenAuth
+  readonly revoked: Pick<RevokedTokens, 'has'>
+  readonly mayServeHttp: (routeKey: RouteKey) => boolean
+}
+
+/** The reason one of a rule's access methods rejected a request. */
+interface Refusal {
+  readonly reply: LocalReply
+  /** Used for logging. */
+  readonly caller?: Caller | undefined
+}
+
+const ACCESS_DENIED = requestError(403, 'access denied')
+const ADDRESS_NOT_ALLOWED = requestError(403, 'access denied from this address')
+const CLAIMS_NOT_MET = requestError(403, 'access denied to this caller')
+const NO_PROOF = requestError(
+  401,
+  'the session has ended, or the rule asks for more than was shown at the opening',
+)
+
+/**
+ * Evaluates one access rule for a request, except for its rate limit.
+ *
+ *     networks ─▶ public, preflight ─▶ each method in allow: identify ─▶ revocation ─▶ claims
+ *                                      if all fail: the first rejection, else the challenges
+ */
+export class RuleEvaluator {
+  private readonly options: RuleEvaluatorOptions
+  private readonly networks = new WeakMap<AccessRule, CidrSet>()
+
+  constructor(options: RuleEvaluatorOptions) {
+    this.options = options
+  }
+
+  /** Evaluates the rule. On success, adds the proof that satisfied it to `check`. */
+  run(check: AccessCheck, rule: AccessRule): Verdict | Promise<Verdict> {
+    if (!this.isInNetworks(check, rule)) return ADDRESS_NOT_ALLOWED
+    if (rule.allow.includes('public')) return this.options.token.rejectInvalidToken(check)
+    if (rule.preflight && isPreflight(check.request)) return undefined
+    if (rule.allow.length === 0 || check.request.protocol === 'TLS') return ACCESS_DENIED
+    if (check.port !== undefined) return this.checkTcpPort(check, rule)
+    return this.tryMethodsFrom(0, check, rule, undefined)
+  }
+
+  /**
+   * Evaluates a rule that allows `token` for a TCP port connection. An open connection is already
+   * attached to its listener, so the listener's protocol is not checked again.
+   */
+  private checkTcpPort({ port, original, routeKey }: AccessCheck, rule: AccessRule): Verdict {
+    const current = port?.()
+    if (current === undefined || !authorizesClients(current)) return ACCESS_DENIED
+    const isAlreadyAdmitted =
+      original?.ruleSelection.rules.some(({ allow }) => allow.includes('token')) === true
+    return checkPortReplacesToken(rule, !isAlreadyAdmitted && this.options.mayServeHttp(routeKey))
+  }
+
+  private isInNetworks(
+    { clientAddress, isAddressUnverified }: AccessCheck,
+    rule: AccessRule,
+  ): boolean {
+    if (rule.networks.length === 0) return true
+    let networks = this.networks.get(rule)
+    if (networks === undefined) this.networks.set(rule, (networks = new CidrSet(rule.networks)))
+    return !isAddressUnverified && networks.includes(clientAddress)
+  }
+
+  private tryMethodsFrom(
+    index: number,
+    check: AccessCheck,
+    rule: AccessRule,
+    firstRefusal: Refusal | undefined,
+  ): Verdict | Promise<Verdict> {
+    const methodName = rule.allow[index]
+    if (methodName === undefined) {
+      check.caller = firstRefusal?.caller
+      return firstRefusal?.reply ?? this.challenge(check, rule)
+    }
+    const next = (refusal: Refusal | undefined): Verdict | Promise<Verdict> =>
+      this.tryMethodsFrom(index + 1, check, rule, firstRefusal ?? refusal)
+    return whenResolved(this.identify(methodName, check, rule), (result) => {
+      if (result === undefined || 'status' in result) return next(result && { reply: result })
+      const { caller } = result
+      if (caller !== undefined && this.options.revoked.has(caller, check.tenantId)) {
+        // A new request gets the challenge instead, so that the browser logs in again.
+        return next(check.original && { reply: DENIALS['revoked-token'], caller })
+      }
+      const refusal = this.checkClaims(result, check, rule)
+      if (refusal !== undefined) return next(refusal)
+      check.proofs = [...check.proofs, result]
+      check.caller ??= caller
+      return undefined
+    })
+  }
+
+  /**
+   * Authenticates with one method. An invalid token is reported later by `challenge`, because it
+   * may be meant for another method.
+   */
+  private identify(
+    methodName: AccessMethodName,
+    check: AccessCheck,
+    rule: AccessRule,
+  ): ReturnType<AccessMethod['identify']> {
+    if (methodName === 'token')
+      return lacksKeys(check) ? methodNotConfigured(methodName) : this.options.token.getProof(check)
+    if (check.original !== undefined) {
+      return check.original.proofs.find(
+        (proof) => proof.method === methodName && proof.satisfies?.(rule) !== false,
+      )
+    }
+    const method = this.options.methods.get(methodName)
+    return method === undefined ? methodNotConfigured(methodName) : method.identify(check, rule)
+  }
+
+  private checkClaims(
+    { method: methodName, caller }: Proof,
+    check: AccessCheck,
+    rule: AccessRule,
+  ): Refusal | undefined {
+    const unmet = findUnmetCondition(rule.claims, caller)
+    if (unmet === undefined) return undefined
+    const isUnverified = unmet.name === 'email' && caller?.email === undefined
+    const claim = `the claim ${unmet.name}${caller?.issuer ? ` of ${caller.issuer}` : ''}`
+    const detail = isUnverified
+      ? `${claim} is missing, or not verified by email_verified or trust_email`
+      : `${claim} has none of the values that the rule requires`
+    const customReply =
+      caller && this.options.methods.get(methodName)?.denial?.(check, caller, rule)
+    return { reply: { ...(customReply ?? CLAIMS_NOT_MET), detail }, caller }
+  }
+
+  private challenge(check: AccessCheck, rule: AccessRule): LocalReply | Promise<LocalReply> {
+    const { methods, token } = this.options
+    const tokenDenial = rule.allow.includes('token') ? token.authorize(check) : undefined
+    if (tokenDenial !== undefined && hasBearer(check)) return tokenDenial
+    if (check.original !== undefined) return NO_PROOF
+    const replies = rule.allow.flatMap(
+      (methodName) => methods.get(methodName)?.challenge(check, rule) ?? [],
+    )
+    const join = (all: readonly LocalReply[]): LocalReply =>
+      joinChallenges(tokenDenial === undefined ? all : [...all, tokenDenial])
+    if (replies.length === 0) return join([])
+    return Promise.all(replies.map(async (reply) => reply)).then(join)
+  }
+}
+
+/** A rule created at run time can allow a method that is not configured on this node. */
+function methodNotConfigured(methodName: AccessMethodName): LocalReply {
+  return requestError(503, `the rule of this endpoint allows ${methodName}, which this node lacks`)
+}
+
+/**
+ * Whether this is a CORS preflight (Fetch §3.3.2). Browsers never send one with a body or an
+ * upgrade.
+ */
+function isPreflight({ method, body, isTcp, headers }: EdgeRequest): boolean {
+  if (method !== 'OPTIONS' || isTcp) return false
+  const has = (name: string): boolean => headerValue(headers, name) !== undefined
+  const isEmpty = body === 'none' || headerValue(headers, 'content-length') === '0'
+  const isPlain = isEmpty && !has('upgrade') && !has('x-http-method-override')
+  return isPlain && has('origin') && has('access-control-request-method')
+}
+
+const CHALLENGE = /^www-authenticate$/i
+
+/**
+ * Combines the challenges of a rule's methods into one reply. Returns the first reply that is not a
+ * 401, such as a login redirect. Otherwise returns the first reply, with the WWW-Authenticate
+ * challenges of all (RFC 9110 §11.6.1).
+ */
+export function joinChallenges(replies: readonly LocalReply[]): LocalReply {
+  const [first = requestError(401, 'missing authorization'), second] = replies
+  const non401 = replies.find(({ status }) => status !== 401)
+  if (non401 !== undefined || second === undefined) return non401 ?? first
+  const challenges = new Set(replies.flatMap((reply) => getChallenges(reply)))
+  // Order matters: clients read only the first challenge per scheme, and some only the very first.
+  const bearers = [...challenges].filter((challenge) => challenge.startsWith('Bearer '))
+  if (bearers.length > 0) challenges.delete('Bearer')
+  const otherHeaders = Object.entries(first.headers ?? {}).filter(([name]) => !CHALLENGE.test(name))
+  const all = [...new Set([...bearers, ...challenges])]
+  return { ...first, headers: { ...Object.fromEntries(otherHeaders), 'WWW-Authenticate': all } }
+}
+
+/** Returns a reply's challenges. A Piko 401 without WWW-Authenticate implies `Bearer`. */
+function getChallenges({ headers = {} }: LocalReply): string[] {
+  const entries = Object.entries(headers).filter(([name]) => CHALLENGE.test(name))
+  return entries.length === 0 ? ['Bearer'] : entries.flatMap(([, values]) => values)
+}

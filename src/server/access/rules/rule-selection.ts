@@ -1,0 +1,78 @@
+import { headerListItems } from '../../../http/headers.ts'
+import type { EdgeRequest } from '../../edge/edge-request.ts'
+import type { AccessRule } from './settings.ts'
+import {
+  ANY_PATH,
+  matchPathPrefix,
+  parseRequestPath,
+  splitPath,
+} from '../../../http/request-path.ts'
+
+/** The rules that apply to a request, and why they were selected. */
+export interface RuleSelection {
+  /** The request must satisfy all of them. There is more than one only if the path is ambiguous. */
+  readonly rules: readonly AccessRule[]
+  /** True if no rule is certain to match, so `proxy.auth` also applies. */
+  readonly fallsBackToProxyAuth: boolean
+  readonly why: keyof typeof SELECTION_REASONS
+}
+
+export const SELECTION_REASONS = {
+  'first-match': 'it is the first rule that matches',
+  'no-match': 'no rule matches, so proxy.auth decides',
+  'odd-path':
+    'services may interpret this path differently, so every rule that could match applies',
+  'other-protocol': 'the upgraded protocol could reach any path, so every rule applies',
+  'http-only':
+    'the rule applies to HTTP requests, which Piko cannot inspect in TCP or TLS connections',
+} as const
+
+/**
+ * Selects the rules that apply to a request from the endpoint's rules (`AccessRules.get`). The
+ * reason `http-only` means that the request must be denied.
+ */
+export function selectRules(
+  rules: readonly AccessRule[],
+  { target, isTcp, headers }: Pick<EdgeRequest, 'target' | 'isTcp' | 'headers'>,
+): RuleSelection {
+  const [first] = rules
+  if (first === undefined) return { rules, fallsBackToProxyAuth: true, why: 'no-match' }
+  const httpOnlyRule = isTcp ? rules.find((rule) => isHttpOnly(rule)) : undefined
+  if (httpOnlyRule !== undefined)
+    return { rules: [httpOnlyRule], fallsBackToProxyAuth: false, why: 'http-only' }
+  if (!hasPath(first)) return { rules, fallsBackToProxyAuth: false, why: 'first-match' }
+  // h2c is safe because the edge never forwards that upgrade.
+  const isOtherProtocol = headerListItems(headers, 'upgrade').some(
+    (protocol) => protocol !== 'websocket' && protocol !== 'h2c',
+  )
+  const path = isOtherProtocol ? ANY_PATH : parseRequestPath(target)
+  const ambiguity = isOtherProtocol ? 'other-protocol' : 'odd-path'
+  const selected: AccessRule[] = []
+  for (const rule of rules) {
+    const match = matchPathPrefix(path, splitPath(rule.path))
+    if (match !== 'no') selected.push(rule)
+    if (match !== 'yes') continue
+    return {
+      rules: selected,
+      fallsBackToProxyAuth: false,
+      why: selected.length > 1 ? ambiguity : 'first-match',
+    }
+  }
+  return {
+    rules: selected,
+    fallsBackToProxyAuth: true,
+    why: selected.length > 0 ? ambiguity : 'no-match',
+  }
+}
+
+/** Whether the rule applies only to some paths. */
+export function hasPath({ path }: Pick<AccessRule, 'path'>): boolean {
+  return path !== '' && path !== '/'
+}
+
+function isHttpOnly(rule: AccessRule): boolean {
+  return (
+    hasPath(rule) ||
+    rule.allow.some((methodName) => methodName !== 'public' && methodName !== 'token')
+  )
+}

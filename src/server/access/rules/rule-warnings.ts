@@ -1,0 +1,147 @@
+import type { Diagnostic } from '../../../config/schema/section.ts'
+import { overlaps } from '../../../net/limits/cidr-set.ts'
+import { compileEndpointPattern } from '../../balancing/endpoint-pattern.ts'
+import { type AccessRule, getRuleScopes } from './settings.ts'
+import { matchPathPrefix, splitPath } from '../../../http/request-path.ts'
+
+/** Reports rules that never apply because an earlier rule shadows them. */
+export function* findShadowedAccessRules(rules: readonly AccessRule[]): Generator<Diagnostic> {
+  const covers = rules.map((rule) => buildCoverageCheck(rule))
+  for (const [i, rule] of rules.entries()) {
+    const first = covers.findIndex((isCovered) => isCovered(rule))
+    if (first < 0 || first >= i) continue
+    const winner = formatRuleName(rules[first] as AccessRule, first)
+    yield { at: 'access', text: `${formatRuleName(rule, i)} never applies: ${winner} overrides it` }
+  }
+}
+
+/** Reports rules that specify a tenant although tenant namespaces are disabled. */
+export function* findUnusableTenantRules(
+  rules: readonly AccessRule[],
+  tenantNamespaces: boolean | undefined,
+): Generator<Diagnostic> {
+  if (tenantNamespaces !== false) return
+  for (const [i, rule] of rules.entries()) {
+    if (rule.tenant === '') continue
+    const cause = 'without upstream.tenant_namespaces no endpoint belongs to a tenant'
+    yield { at: 'proxy', text: `access: ${formatRuleName(rule, i)} never applies: ${cause}` }
+  }
+}
+
+/** The settings outside the rules that affect whether the rules keep anyone out. */
+export interface RuleContext {
+  readonly trustedProxies: readonly string[]
+  /** Whether `proxy.auth` has keys. */
+  readonly hasKeys: boolean
+  /** The tenants that have their own endpoint namespace. */
+  readonly tenantIds: readonly string[]
+}
+
+/** A warning lists at most this many rules or tenants, and gives a count for the rest. */
+const NAMES_MAX = 5
+
+/** Warns about rules that are more permissive than they look. */
+export function* findRuleGaps(
+  rules: readonly AccessRule[],
+  context: RuleContext,
+): Generator<string> {
+  yield* findProxyOverlaps(rules, context)
+  yield* findUncoveredTenants(rules, context)
+}
+
+/**
+ * Warns if a rule's `networks` include a trusted proxy. A request that the proxy forwards without a
+ * client IP is attributed to the proxy's own address.
+ */
+function* findProxyOverlaps(
+  rules: readonly AccessRule[],
+  { trustedProxies }: RuleContext,
+): Generator<string> {
+  const names = rules.flatMap((rule, i) =>
+    overlaps(rule.networks, trustedProxies) ? [formatRuleName(rule, i)] : [],
+  )
+  if (names.length === 0) return
+  yield (
+    `the networks of ${formatNames(names)} overlap proxy.trusted_proxies: a proxy that does not ` +
+      'forward the client IP gives all its clients access, and a host in both lists can spoof ' +
+      'any address; keep the two lists disjoint'
+  )
+}
+
+/**
+ * Warns about tenants that a catch-all rule misses. A rule without a tenant never matches a
+ * tenant's endpoint, even with `endpoint: '*'`.
+ */
+function* findUncoveredTenants(
+  rules: readonly AccessRule[],
+  { hasKeys, tenantIds }: RuleContext,
+): Generator<string> {
+  const catchAllRules = rules.filter(({ endpoint }) => endpoint === '*')
+  const tenantRules = catchAllRules.filter(({ tenant }) => tenant !== '')
+  for (const rule of catchAllRules) {
+    if (rule.tenant !== '' || !isStricterThanProxyAuth(rule, hasKeys)) continue
+    const patterns = tenantRules
+      .filter((cover) => buildCoverageCheck({ ...cover, tenant: '' })(rule))
+      .map(({ tenant }) => compileEndpointPattern(tenant))
+    const uncoveredIds = tenantIds.filter((id) => !patterns.some((pattern) => pattern.test(id)))
+    if (uncoveredIds.length === 0) continue
+    yield (
+      `${formatRuleName(rule, rules.indexOf(rule))} does not ` +
+        'match tenant endpoints, which leaves ' +
+        `those of ${formatNames(uncoveredIds)} open to ` +
+        `${hasKeys ? 'every valid token' : 'everyone'}; add a ` +
+        'rule for the endpoint "*" and the tenant "*"'
+    )
+    return
+  }
+}
+
+/** Whether the rule denies some caller that `proxy.auth` would allow. */
+function isStricterThanProxyAuth(
+  { allow, networks, claims }: AccessRule,
+  hasKeys: boolean,
+): boolean {
+  if (networks.length > 0 || claims.length > 0) return true
+  return !allow.includes('public') && !(hasKeys && allow.includes('token'))
+}
+
+function formatNames(names: readonly string[]): string {
+  const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : ''
+  return names.slice(0, NAMES_MAX).join(', ') + more
+}
+
+/** Reports rules that allow `token`, for a port that has no keys to verify tokens with. */
+export function* findTokenRulesWithoutKeys(rules: readonly AccessRule[]): Generator<Diagnostic> {
+  for (const [i, rule] of rules.entries()) {
+    if (!rule.allow.includes('token')) continue
+    yield {
+      at: 'access',
+      text: `${formatRuleName(rule, i)} allows token, but proxy.auth has no keys`,
+    }
+  }
+}
+
+/** Formats a rule for messages, such as `rule 3 (acme/grafana /api)`. */
+function formatRuleName({ tenant, endpoint, path }: AccessRule, index: number): string {
+  const name = `${tenant === '' ? '' : `${tenant}/`}${endpoint} ${path}`
+  return `rule ${index + 1} (${name.trimEnd()})`
+}
+
+/**
+ * Returns a predicate that tests whether `wider` matches every request that a given rule matches. A
+ * wildcard in that rule is covered only by a wildcard in `wider`.
+ */
+export function buildCoverageCheck(wider: AccessRule): (rule: AccessRule) => boolean {
+  const scopes = getRuleScopes(wider).map(({ endpoint, tenant }) => ({
+    endpoint: compileEndpointPattern(endpoint.toLowerCase()),
+    tenant: compileEndpointPattern(tenant),
+    hasTenant: tenant !== '',
+  }))
+  const prefix = splitPath(wider.path)
+  return (rule) =>
+    scopes.some(
+      ({ endpoint, tenant, hasTenant }) =>
+        endpoint.test(rule.endpoint.toLowerCase()) &&
+        (rule.tenant === '' ? !hasTenant : tenant.test(rule.tenant)),
+    ) && matchPathPrefix({ segments: splitPath(rule.path), isAmbiguous: false }, prefix) === 'yes'
+}

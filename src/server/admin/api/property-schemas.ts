@@ -1,0 +1,74 @@
+import { endpointIdError } from '../../../net/endpoint-id.ts'
+import type { TenantDirectory } from '../../tenants/tenant-directory.ts'
+import { ApiError } from './operation.ts'
+import { flag, integer, list, mayBeEmpty, object, optional, text } from './schema.ts'
+
+/** Response properties and parameters shared by the operations of several features. */
+
+export const missingNode = object(
+  'MissingNode',
+  'A node whose data is missing from the response.',
+  {
+    id: text('The node id.'),
+    error: text('Why the node did not respond.'),
+  },
+)
+
+/** Response properties common to all writes of a shared record. */
+export const WRITE_RESULT_PROPERTIES = {
+  durable: flag(
+    "Whether the change was persisted to the database or to the responding node's `state_dir`.",
+  ),
+  missing_nodes: optional(
+    list(
+      'Nodes that do not enforce the change yet and will fetch it later. Omitted if all ' +
+        'nodes have it.',
+      missingNode,
+    ),
+  ),
+  warnings: optional(
+    list(
+      'Reasons why the change may not have its full effect. Usually omitted.',
+      text('A warning.'),
+    ),
+  ),
+}
+
+export const pageLimit = integer('Maximum number of items to return.', {
+  minimum: 1,
+  maximum: 1_000,
+  default: 100,
+})
+
+export const pageCursor = optional(
+  mayBeEmpty(
+    text('Pagination cursor: the `next` value from the previous response.', { maxLength: 1_024 }),
+  ),
+)
+
+/** Identifies an endpoint in an API request. */
+export interface EndpointName {
+  readonly id: string
+  readonly tenant: string
+}
+
+/** Parameters for an operation on a single endpoint: `/endpoints/{id}/…?tenant=`. */
+export const ENDPOINT_PARAMETERS = {
+  params: { id: text('The endpoint name.', { maxLength: 255 }) },
+  query: { tenant: mayBeEmpty(text("The endpoint's tenant.", { default: '' })) },
+}
+
+export function unknownTenantError(id: string): ApiError {
+  return new ApiError(404, `no tenant ${JSON.stringify(id)}; GET /api/v1/tenants lists all`)
+}
+
+/** Returns an error if the tenant is unknown or the endpoint id is invalid, otherwise undefined. */
+export function validateEndpoint(
+  tenants: TenantDirectory,
+  tenantId: string,
+  endpointId: string,
+): ApiError | undefined {
+  if (tenantId !== '' && tenants.get(tenantId) === undefined) return unknownTenantError(tenantId)
+  const error = endpointIdError(endpointId, tenants.getNamespace(tenantId))
+  return error === undefined ? undefined : new ApiError(400, error)
+}

@@ -1,0 +1,39 @@
+import type { ClientResolver } from '../../net/limits/connection-limits.ts'
+import { CidrSet } from '../../net/limits/cidr-set.ts'
+import { peerAddress, setPeer } from '../../net/socket/peer-address.ts'
+import { readProxiedClient } from '../../net/socket/proxied-client.ts'
+import { isLoopback } from '../../std/host-port.ts'
+
+/** The proxy port's load balancer settings. */
+export interface LoadBalancerSettings {
+  readonly proxyProtocol: boolean
+  readonly trustedProxies: readonly string[]
+}
+
+/**
+ * Returns a resolver that reads an optional PROXY protocol header from the proxy port's load
+ * balancers, which also send one with their health checks. The header is optional because probes
+ * and other nodes connect from the same CIDR ranges without one.
+ */
+export function optionalProxyProtocol(
+  getSettings: () => LoadBalancerSettings,
+  timeoutMs: number,
+): ClientResolver {
+  const trusted = new CidrSet([])
+  let cachedCidrs: readonly string[] = []
+  return (socket, next) => {
+    const { proxyProtocol, trustedProxies } = getSettings()
+    if (cachedCidrs !== trustedProxies) trusted.replace(trustedProxies)
+    cachedCidrs = trustedProxies
+    const peer = { host: peerAddress(socket), port: socket.remotePort ?? 0 }
+    if (!proxyProtocol || !trusted.includes(peer.host)) return next(false)
+    readProxiedClient(socket, {
+      timeoutMs,
+      done: () => {
+        // A loopback address in the header refers to the load balancer's machine, not this one.
+        if (isLoopback(peerAddress(socket))) setPeer(socket, peer)
+        next(peerAddress(socket) !== peer.host)
+      },
+    })
+  }
+}

@@ -1,0 +1,113 @@
+import { formatAffinityMode } from '../../protocol/affinity-mode.ts'
+import type { ListenerBalancing } from '../../protocol/listener-balancing.ts'
+import type { ClusterTable } from '../../cluster/cluster-table.ts'
+import { hasRoutingOptions, formatTraits, DEFAULT_TRAITS } from '../../cluster/listener-traits.ts'
+import type { ListenerTraits } from '../../cluster/listener-traits.ts'
+import { listenerKey } from '../../cluster/node.ts'
+import type { RouteKey } from '../../cluster/route-key.ts'
+import type { EndpointRegistry } from '../upstreams/registry.ts'
+import type { LocalUpstream } from '../upstreams/upstream.ts'
+import type { BalancingRules, BalancingSettings } from './balancing-rules.ts'
+import { selectRoutedLabels } from './label-route.ts'
+
+export interface ListenerAdvertiserOptions {
+  readonly registry: EndpointRegistry
+  readonly balancingRules: BalancingRules
+  readonly table: ClusterTable
+  readonly membership: {
+    advertise(key: string, value: string): void
+    withdraw(key: string): void
+  }
+}
+
+/**
+ * Advertises this node's individual listeners over gossip, for endpoints where it matters which
+ * listener is selected. For all other endpoints, the listener count is enough.
+ */
+export class ListenerAdvertiser {
+  private readonly options: ListenerAdvertiserOptions
+  /** The traits currently advertised for each endpoint's listeners, by gossip key. */
+  private readonly advertised = new Map<RouteKey, ReadonlyMap<string, string>>()
+  /** Weight and priority overrides set by operators, by listener id. */
+  private readonly overrides = new Map<string, Partial<ListenerBalancing>>()
+
+  constructor(options: ListenerAdvertiserOptions) {
+    this.options = options
+  }
+
+  /** Call when the endpoint's upstreams change, on this node or another. */
+  update(routeKey: RouteKey): void {
+    const { registry, membership } = this.options
+    const previous = this.advertised.get(routeKey) ?? NO_ENTRIES
+    const upstreams = registry.getUpstreams(routeKey)
+    if (upstreams.length === 0 && previous.size === 0) return
+    const current = this.shouldAdvertise(routeKey, upstreams)
+      ? this.buildGossipEntries(routeKey, upstreams)
+      : NO_ENTRIES
+    // Record this first, because the table reports each change by calling `update` again.
+    if (current.size > 0) this.advertised.set(routeKey, current)
+    else this.advertised.delete(routeKey)
+    for (const [key, value] of current)
+      if (previous.get(key) !== value) membership.advertise(key, value)
+    for (const key of previous.keys()) if (!current.has(key)) membership.withdraw(key)
+  }
+
+  /** Applies reloaded balancing rules. */
+  configure(settings: BalancingSettings): void {
+    this.options.balancingRules.configure(settings)
+    for (const [routeKey] of this.options.registry.counts()) this.update(routeKey)
+  }
+
+  /**
+   * Overrides a listener's weight and priority. Undefined restores the values that the listener
+   * requested.
+   */
+  setOverride(listenerId: string, override: Partial<ListenerBalancing> | undefined): void {
+    if (override === undefined) this.overrides.delete(listenerId)
+    else this.overrides.set(listenerId, override)
+    for (const [routeKey, upstreams] of this.options.registry.upstreams()) {
+      if (upstreams.some((upstream) => upstream.listenerId === listenerId)) this.update(routeKey)
+    }
+  }
+
+  private shouldAdvertise(routeKey: RouteKey, upstreams: readonly LocalUpstream[]): boolean {
+    const { balancingRules, table } = this.options
+    const rule = balancingRules.getAffinity(routeKey)
+    if (rule !== undefined && rule.kind !== 'none') return true
+    if (balancingRules.getRoutes(routeKey).length > 0) return true
+    return (
+      upstreams.some((upstream) => hasRoutingOptions(this.getTraits(upstream))) ||
+      table.listeners.hasRemoteRoutingOptions(routeKey, table.localNode.id)
+    )
+  }
+
+  private buildGossipEntries(
+    routeKey: RouteKey,
+    upstreams: readonly LocalUpstream[],
+  ): ReadonlyMap<string, string> {
+    const routes = this.options.balancingRules.getRoutes(routeKey)
+    return new Map(
+      upstreams.map((upstream) => {
+        const labels = selectRoutedLabels(routes, upstream.agent.labels)
+        const traits = formatTraits({ ...this.getTraits(upstream), labels })
+        return [listenerKey({ routeKey, listenerId: upstream.listenerId }), traits]
+      }),
+    )
+  }
+
+  private getTraits({ agent, listenerId, dialsTargets }: LocalUpstream): ListenerTraits {
+    const { affinity, weight, priority } = agent
+    const mode = affinity.kind === 'none' ? '' : formatAffinityMode(affinity)
+    const isNetwork = dialsTargets === true
+    return {
+      ...DEFAULT_TRAITS,
+      affinity: mode,
+      weight,
+      priority,
+      isNetwork,
+      ...this.overrides.get(listenerId),
+    }
+  }
+}
+
+const NO_ENTRIES: ReadonlyMap<string, string> = new Map()

@@ -1,0 +1,96 @@
+import type { AffinityMode } from '../../protocol/affinity-mode.ts'
+import type { EndpointListeners, ListenerTarget } from '../../cluster/listener-table.ts'
+import type { RouteKey } from '../../cluster/route-key.ts'
+import type { RawHeaders } from '../../http/headers.ts'
+import type { LocalReply } from '../../net/http/local-reply.ts'
+import { formatTagCookie, withMcpTag } from './session-headers.ts'
+import type { SessionTags } from './session-tags.ts'
+
+/** The request attributes that determine which listener serves it. */
+export interface SelectorInput {
+  readonly routeKey: RouteKey
+  readonly mode: AffinityMode
+  /** The hash of the affinity key, if any. See ListenerCriteria. */
+  readonly keyHash: number | undefined
+  /** Identifies the listener that holds the request's session. Empty if there is no session. */
+  readonly sessionTag: string
+  /** Whether the client uses TLS. */
+  readonly isSecure: boolean
+  readonly tags: SessionTags
+  /**
+   * Matches the listeners that should get the request, provided that at least one of them exists.
+   */
+  readonly isPreferred: ((target: ListenerTarget) => boolean) | undefined
+}
+
+const MATCH_ALL = (): boolean => true
+
+/**
+ * Per-request listener selection state, for endpoints with session affinity, label routes, weights
+ * or priorities.
+ */
+export class ListenerSelector {
+  readonly mode: AffinityMode
+  readonly keyHash: number | undefined
+  /** See SelectorInput. */
+  readonly isPreferred: (target: ListenerTarget) => boolean
+  private readonly input: SelectorInput
+  /**
+   * The listener that the request was last sent to. Empty if its node does not advertise individual
+   * listeners.
+   */
+  pickedId = ''
+  /** The network's listeners that failed to reach this connection's target. */
+  excludedListenerIds: readonly string[] | undefined
+
+  constructor(input: SelectorInput) {
+    this.mode = input.mode
+    this.keyHash = input.keyHash
+    this.isPreferred = input.isPreferred ?? MATCH_ALL
+    this.input = input
+  }
+
+  get hasSession(): boolean {
+    return this.input.sessionTag !== ''
+  }
+
+  /**
+   * Whether the request must go to its session's listener, because no other service would know the
+   * session.
+   */
+  get isBound(): boolean {
+    return this.hasSession && this.mode.kind === 'mcp'
+  }
+
+  /** Returns the listener that holds the request's session, or undefined if it has disconnected. */
+  findSessionListener(listeners: EndpointListeners): ListenerTarget | undefined {
+    const { routeKey, sessionTag, tags } = this.input
+    return tags.find(routeKey, listeners, sessionTag)
+  }
+
+  /**
+   * Adds the affinity tag to the response headers, so that the client's next requests reach the
+   * same listener.
+   */
+  addAffinityTag(headers: RawHeaders): RawHeaders {
+    const { mode, pickedId } = this
+    if (pickedId === '' || (mode.kind !== 'mcp' && mode.kind !== 'cookie')) return headers
+    const { tags, routeKey, sessionTag, isSecure } = this.input
+    const tag = tags.getTag(routeKey, pickedId)
+    if (mode.kind === 'mcp') return withMcpTag(headers, tag)
+    if (tag === sessionTag) return headers
+    return [...headers, 'Set-Cookie', formatTagCookie(mode.name, tag, isSecure)]
+  }
+}
+
+/**
+ * The reply for an MCP session whose listener has disconnected. It makes the client start a new
+ * session (Model Context Protocol, transports, session management).
+ */
+export const SESSION_GONE: LocalReply = {
+  status: 404,
+  error: 'the listener of the session is gone',
+  kind: 'request',
+  cause: 'no_upstreams',
+  json: { jsonrpc: '2.0', error: { code: -32_001, message: 'Session not found' }, id: null },
+}

@@ -1,0 +1,96 @@
+import { NO_AFFINITY, parseAffinityMode } from '../../protocol/affinity-mode.ts'
+import type { AffinityMode } from '../../protocol/affinity-mode.ts'
+import type { EndpointListeners, ListenerTable } from '../../cluster/listener-table.ts'
+import { hashString } from '../../cluster/rendezvous.ts'
+import type { RouteKey } from '../../cluster/route-key.ts'
+import { headerValue, type RawHeaders } from '../../http/headers.ts'
+import type { EndpointBalancing } from './balancing-rules.ts'
+import { buildListenerFilter } from './label-route.ts'
+import { ListenerSelector } from './listener-selector.ts'
+import { readCookieTag, readMcpTag } from './session-headers.ts'
+import type { SessionTags } from './session-tags.ts'
+
+export interface ListenerSelectorsOptions {
+  readonly listeners: ListenerTable
+  readonly tags: SessionTags
+}
+
+/** A request's client, as reported by trusted proxies. */
+interface BalancedClient {
+  readonly clientIp: string
+  /** Whether the client uses TLS. */
+  readonly isSecure: boolean
+}
+
+/** Creates a ListenerSelector for each request that cannot go to just any upstream. */
+export class ListenerSelectors {
+  private readonly options: ListenerSelectorsOptions
+  /** Caches the parsed affinity mode that each endpoint's listeners request. */
+  private readonly modes = new WeakMap<EndpointListeners, AffinityMode>()
+
+  constructor(options: ListenerSelectorsOptions) {
+    this.options = options
+  }
+
+  /** Returns undefined if any upstream may serve the request. */
+  forRequest(
+    routeKey: RouteKey,
+    { affinity: rule, routes }: EndpointBalancing,
+    headers: Readonly<RawHeaders>,
+    { clientIp, isSecure }: BalancedClient,
+  ): ListenerSelector | undefined {
+    const { listeners: table, tags } = this.options
+    const listeners = table.get(routeKey)
+    const mode = rule ?? this.getRequestedMode(listeners)
+    const isUniform = listeners?.isUniform !== false && routes.length === 0
+    if (mode.kind === 'none' && isUniform && listeners?.isNetwork !== true) return undefined
+    const key = getAffinityKey(mode, headers, clientIp)
+    const keyHash = key === undefined ? undefined : hashString(key)
+    const sessionTag = readSessionTag(mode, headers)
+    const isPreferred = routes.length > 0 ? buildListenerFilter(routes, headers) : undefined
+    return new ListenerSelector({
+      routeKey,
+      mode,
+      isSecure,
+      tags,
+      keyHash,
+      sessionTag,
+      isPreferred,
+    })
+  }
+
+  private getRequestedMode(listeners: EndpointListeners | undefined): AffinityMode {
+    if (listeners === undefined) return NO_AFFINITY
+    const cached = this.modes.get(listeners)
+    if (cached !== undefined) return cached
+    const mode = resolveAffinityMode(undefined, listeners)
+    this.modes.set(listeners, mode)
+    return mode
+  }
+}
+
+/**
+ * Returns an endpoint's affinity mode. The operator's rule overrides the mode that its listeners
+ * request.
+ */
+export function resolveAffinityMode(
+  rule: AffinityMode | undefined,
+  listeners: EndpointListeners | undefined,
+): AffinityMode {
+  return rule ?? parseAffinityMode(listeners?.affinity ?? '') ?? NO_AFFINITY
+}
+
+function readSessionTag({ kind, name }: AffinityMode, headers: Readonly<RawHeaders>): string {
+  if (kind === 'cookie') return readCookieTag(headers, name)
+  return kind === 'mcp' ? readMcpTag(headers) : ''
+}
+
+/** Returns the affinity key. Requests with the same key go to the same listener. */
+function getAffinityKey(
+  { kind, name }: AffinityMode,
+  headers: Readonly<RawHeaders>,
+  clientAddress: string,
+): string | undefined {
+  if (kind === 'client') return clientAddress
+  return kind === 'header' ? headerValue(headers, name) : undefined
+}

@@ -1,0 +1,167 @@
+import {
+  ENDPOINT_HEADER,
+  LEGACY_ENDPOINT_HEADER,
+  TOKEN_HEADER,
+} from '../../protocol/piko-headers.ts'
+
+/**
+ * Classifies client identity headers and Piko's own headers. Whether one is forwarded depends on
+ * how far the client is trusted (docs/reference/forwarded-fields.md).
+ */
+export type HeaderKind =
+  | 'ordinary'
+  /** Selects the endpoint. Forwarded to the service. */
+  | 'endpoint'
+  /** Carries the Piko token. */
+  | 'token'
+  /** Any other Piko header, or a look-alike of one. Never forwarded. */
+  | 'private'
+  | 'authorization'
+  | 'host'
+  | 'forwarded-for'
+  | 'forwarded-host'
+  | 'forwarded-proto'
+  /** Any other header that identifies the client. */
+  | 'identity'
+  /** A name that some servers treat as one of these headers, such as `X_Real_IP`. */
+  | 'look-alike'
+
+/** Maps exact header names to their kind. */
+const KINDS: Readonly<Record<string, HeaderKind>> = {
+  host: 'host',
+  authorization: 'authorization',
+  [ENDPOINT_HEADER]: 'endpoint',
+  [LEGACY_ENDPOINT_HEADER]: 'endpoint',
+  [TOKEN_HEADER]: 'token',
+  'x-forwarded-for': 'forwarded-for',
+  'x-forwarded-host': 'forwarded-host',
+  'x-forwarded-proto': 'forwarded-proto',
+}
+
+/**
+ * Client identity headers used by proxies, CDNs and cloud providers. All `x-forwarded-` headers
+ * also count.
+ */
+export const IDENTITY_HEADERS = [
+  'ali-cdn-real-ip',
+  'cdn-src-ip',
+  'cf-connecting-ip',
+  'cf-connecting-ipv6',
+  'cf-pseudo-ipv4',
+  'client-ip',
+  'fastly-client-ip',
+  'fly-client-ip',
+  'forwarded',
+  'forwarded-for',
+  'front-end-https',
+  'incap-client-ip',
+  'proxy-client-ip',
+  'remote-addr',
+  'remote-user',
+  'true-client-ip',
+  'wl-proxy-client-ip',
+  'x-appengine-user-ip',
+  'x-azure-clientip',
+  'x-azure-socketip',
+  'x-client-ip',
+  'x-cluster-client-ip',
+  'x-envoy-external-address',
+  'x-host',
+  'x-original-forwarded-for',
+  'x-original-host',
+  'x-originating-ip',
+  'x-real-ip',
+  'x-remote-addr',
+  'x-remote-ip',
+  'x-remote-user',
+  'x-scheme',
+] as const
+
+const FORWARDED_PREFIX = 'x-forwarded-'
+const PIKO_PREFIXES = ['x-piko-', 'x-pico-'] as const
+
+/** Known names indexed by length, so that most request headers need few comparisons. */
+const NAMES_BY_LENGTH: readonly (readonly string[] | undefined)[] = indexByLength([
+  ...Object.keys(KINDS),
+  ...IDENTITY_HEADERS,
+])
+
+/** Classifies a header by name, ignoring case and detecting look-alikes. */
+export function getHeaderKind(name: string): HeaderKind {
+  const candidates = NAMES_BY_LENGTH[name.length]
+  if (candidates !== undefined) {
+    for (const candidate of candidates) {
+      const match = matchPrefix(name, candidate)
+      if (match !== 'none') return getMatchedKind(candidate, match)
+    }
+  }
+  const first = name.charCodeAt(0)
+  return first === LOWER_X || first === UPPER_X ? getPrefixKind(name) : 'ordinary'
+}
+
+/** Whether some servers treat `name` as `lowerName`. */
+export function isSpellingOf(name: string, lowerName: string): boolean {
+  return name.length === lowerName.length && matchPrefix(name, lowerName) !== 'none'
+}
+
+/** Whether some servers treat `name` as starting with `lowerPrefix`. */
+export function startsWithSpellingOf(name: string, lowerPrefix: string): boolean {
+  return matchPrefix(name, lowerPrefix) !== 'none'
+}
+
+function getMatchedKind(candidate: string, match: 'exact' | 'look-alike'): HeaderKind {
+  const kind = KINDS[candidate] ?? 'identity'
+  if (match === 'exact') return kind
+  return kind === 'endpoint' || kind === 'token' ? 'private' : 'look-alike'
+}
+
+function getPrefixKind(name: string): HeaderKind {
+  const forwarded = matchPrefix(name, FORWARDED_PREFIX)
+  if (forwarded !== 'none') return forwarded === 'exact' ? 'identity' : 'look-alike'
+  for (const prefix of PIKO_PREFIXES) if (matchPrefix(name, prefix) !== 'none') return 'private'
+  return 'ordinary'
+}
+
+/**
+ * Tests whether `name` starts with `lowerName`. Servers that expose headers as CGI variables
+ * convert every `-` to `_` (RFC 3875 §4.1.18), and some convert all other punctuation too, so they
+ * read `X_Real.IP` as `X-Real-IP`.
+ */
+function matchPrefix(name: string, lowerName: string): 'exact' | 'look-alike' | 'none' {
+  if (name.length < lowerName.length) return 'none'
+  let isExact = true
+  for (let i = 0; i < lowerName.length; i++) {
+    const lower = lowerName.charCodeAt(i)
+    const code = name.charCodeAt(i)
+    if (code === lower) continue
+    if (lower === DASH) {
+      if (isAlphanumeric(code)) return 'none'
+      isExact = false
+    } else if (code < UPPER_A || code > UPPER_Z || code + TO_LOWER !== lower) {
+      return 'none'
+    }
+  }
+  return isExact ? 'exact' : 'look-alike'
+}
+
+function isAlphanumeric(code: number): boolean {
+  const lower = code | TO_LOWER
+  return (lower >= LOWER_A && lower <= LOWER_Z) || (code >= DIGIT_0 && code <= DIGIT_9)
+}
+
+function indexByLength(names: readonly string[]): (readonly string[] | undefined)[] {
+  const table: string[][] = []
+  for (const name of names) (table[name.length] ??= []).push(name)
+  return Array.from(table)
+}
+
+const DASH = 0x2d
+const DIGIT_0 = 0x30
+const DIGIT_9 = 0x39
+const UPPER_A = 0x41
+const UPPER_Z = 0x5a
+const UPPER_X = 0x58
+const LOWER_A = 0x61
+const LOWER_X = 0x78
+const LOWER_Z = 0x7a
+const TO_LOWER = 0x20

@@ -1,0 +1,137 @@
+import { cachedByCost } from '../../../net/loop/cached-by-cost.ts'
+import { formatTimestamp } from '../../admin/api/schema.ts'
+import type { CertifiedListener, UncertifiedHost } from '../../certificates/port-tls.ts'
+import type { ServerConfig } from '../../settings.ts'
+import { splitRouteKey } from '../../tenants/route-key.ts'
+import { isTcpOnly } from '../../tunnels/tcp-endpoint-advertiser.ts'
+import type { Tunnel } from '../../tunnels/tunnel.ts'
+import type { NodeServices, PrimaryServices } from '../feature.ts'
+import { loadBudget } from './ordering/order-plan.ts'
+import {
+  isPublic,
+  createNameSources,
+  WantedNames,
+  type NameSources,
+} from './ordering/wanted-names.ts'
+import { CERTIFICATE, PROGRESS } from './records.ts'
+
+const CHECK_INTERVAL_MS = 1_000
+/** The maximum number of tunnels asked to reconnect per check. */
+const REDIALS_MAX = 50
+
+/**
+ * Tells listeners which of their host names will not get a certificate. Each process decides from
+ * its local configuration and records, so a handshake never waits for another process or node.
+ *
+ * Notices can only be sent in the handshake. When many endpoints connect at once, the weekly budget
+ * may run out after their handshakes have completed. Listeners that did not fit into the budget are
+ * then asked to reconnect. They open the new tunnel before closing the old one, and get the notice
+ * in its handshake.
+ */
+export class CertificateNotices {
+  private readonly node: NodeServices
+  private readonly primary: PrimaryServices | undefined
+  /** The most recently loaded configuration. Only used in workers. */
+  private workerConfig: ServerConfig
+  private readonly wanted = cachedByCost(() => new WantedNames(this.sources, Date.now()))
+  private readonly budget = cachedByCost(() => loadBudget(this.sources, Date.now()))
+  /** Tunnels with host names that are not yet admitted to the weekly budget, but still might be. */
+  private readonly pendingTunnels = new Map<Tunnel, readonly string[]>()
+  private timer: NodeJS.Timeout | undefined
+
+  constructor(node: NodeServices, primary: PrimaryServices | undefined) {
+    this.node = node
+    this.primary = primary
+    this.workerConfig = node.config
+  }
+
+  reload(config: ServerConfig): void {
+    this.workerConfig = config
+  }
+
+  uncertified(listener: CertifiedListener): UncertifiedHost[] {
+    const { asked, unasked } = this.findUncoveredNames(listener)
+    return [
+      ...asked.flatMap((host) => this.findRefusal(host, listener) ?? []),
+      ...unasked.map((host) => ({ host, notice: undefined, isFinal: true })),
+    ]
+  }
+
+  /** Called when a tunnel connects. Returns a function to call when the tunnel closes. */
+  onTunnelOpened(tunnel: Tunnel): () => void {
+    const readsNotices = tunnel.movesFirst && tunnel.agent.features.has('notices')
+    const names = (readsNotices ? this.findUncoveredNames(tunnel).asked : []).filter(
+      (name) => this.isNew(name) && this.findRefusal(name, tunnel) === undefined,
+    )
+    if (names.length > 0) {
+      this.pendingTunnels.set(tunnel, names)
+      this.timer ??= setTimeout(() => this.check(), CHECK_INTERVAL_MS).unref()
+    }
+    return () => void this.pendingTunnels.delete(tunnel)
+  }
+
+  private get config(): ServerConfig {
+    return this.primary?.configuration.effective ?? this.workerConfig
+  }
+
+  private get sources(): NameSources {
+    return createNameSources(this.node, this.config)
+  }
+
+  /**
+   * Returns the listener's host names that no certificate covers. A TCP-only listener does not
+   * request certificates for the names derived from its endpoint ID.
+   */
+  private findUncoveredNames({ routeKey, hosts, agent }: CertifiedListener) {
+    if (!this.config.proxy.tls.acme || agent.features.has('serves-tls')) {
+      return { asked: [], unasked: [] }
+    }
+    const wanted = this.wanted()
+    const isUncovered = (name: string) =>
+      isPublic(name) &&
+      !wanted.isCovered('proxy', name) &&
+      !this.node.records.get(CERTIFICATE, name)
+    const explicitNames = [...hosts, ...wanted.hostsInRules(routeKey)].filter(isUncovered)
+    const derivedNames = wanted.getEndpointNames(routeKey).filter(isUncovered)
+    if (!isTcpOnly(agent))
+      return { asked: [...new Set([...derivedNames, ...explicitNames])], unasked: [] }
+    return {
+      asked: explicitNames,
+      unasked: derivedNames.filter((name) => !explicitNames.includes(name)),
+    }
+  }
+
+  private findRefusal(host: string, { routeKey }: CertifiedListener): UncertifiedHost | undefined {
+    const ineligibleReason = this.wanted().getIneligibleReason(host)
+    if (ineligibleReason !== undefined) {
+      return { host, notice: `${host} gets no certificate: ${ineligibleReason}`, isFinal: true }
+    }
+    if (!this.isNew(host)) return undefined
+    const deferral = this.budget().findDeferral(host, splitRouteKey(routeKey).tenantId)
+    if (deferral === undefined) return undefined
+    const { reason, retryAtMs } = deferral
+    const retryClause = retryAtMs === undefined ? '' : ` before ${formatTimestamp(retryAtMs)}`
+    const notice = `${host} gets no certificate${retryClause}: ${reason}`
+    return { host, notice, isFinal: retryAtMs === undefined }
+  }
+
+  /** Whether the name still has to be admitted to the weekly budget. */
+  private isNew(name: string): boolean {
+    const { records } = this.node
+    if (records.get(CERTIFICATE, name) !== undefined) return false
+    return records.get(PROGRESS, name)?.value.directory !== this.config.acme.directory
+  }
+
+  private check(): void {
+    let redials = 0
+    for (const [tunnel, names] of this.pendingTunnels) {
+      const isRefused = names.some((name) => this.findRefusal(name, tunnel) !== undefined)
+      if (isRefused || !names.some((name) => this.isNew(name))) this.pendingTunnels.delete(tunnel)
+      if (!isRefused || !tunnel.isStaying) continue
+      this.node.upstream.tunnels.redial({ reason: 'has-notice', tunnel })
+      if (++redials >= REDIALS_MAX) break
+    }
+    if (this.pendingTunnels.size > 0) this.timer?.refresh()
+    else this.timer = undefined
+  }
+}

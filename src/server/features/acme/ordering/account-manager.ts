@@ -1,0 +1,206 @@
+import type { Logger } from '../../../../log/logger.ts'
+import { ClientTlsFiles } from '../../../../net/tls/client-tls-files.ts'
+import { DAY_MS } from '../../../../std/duration.ts'
+import { describeError } from '../../../../std/errors.ts'
+import { SerialQueue } from '../../../../std/serial-queue.ts'
+import { formatTimestamp } from '../../../admin/api/schema.ts'
+import { sha256 } from '../../../records/record.ts'
+import type { NodeServices } from '../../feature.ts'
+import { AcmeClient } from '../protocol/acme-client.ts'
+import { AcmeError } from '../protocol/acme-error.ts'
+import { newPrivateKey } from '../protocol/x509.ts'
+import { ACCOUNT, getAccountId, type StoredAccount } from '../records.ts'
+
+/** The minimum time between two automatic replacements of an unusable account. */
+const REPLACE_INTERVAL_MIN_MS = DAY_MS
+
+/** The cluster's ACME account, registered with the CA and stored in the records. */
+export interface Account {
+  readonly getClient: AcmeClient
+  /**
+   * A hash of the account key. Unlike the URL, it does not change if the key has to be registered
+   * again.
+   */
+  readonly id: string
+}
+
+/**
+ * Manages the cluster's ACME account. All nodes share one account per directory.
+ *
+ * A key is stored only after the CA has registered it. A node that never reached the CA therefore
+ * has no record that could win over the account in a restored backup. If several nodes register at
+ * once, a compare-and-set picks one key for all of them.
+ */
+export class AccountManager {
+  private readonly node: Pick<NodeServices, 'config' | 'records'>
+  private readonly logger: Logger
+  private readonly trust: ClientTlsFiles
+  private readonly recordKey: string
+  /** Serializes account changes, so that concurrent orders create only one account. */
+  private readonly changes = new SerialQueue()
+  /** The cached client, and the account key, TLS settings and EAB key that it was created with. */
+  private cachedClient:
+    | { readonly parts: readonly unknown[]; readonly getClient: AcmeClient }
+    | undefined
+  /**
+   * The key for the next account. It is reused until it has been stored, because a registration may
+   * have succeeded even though its response was lost, and some CAs accept an external account
+   * binding only once.
+   */
+  private nextKey: string | undefined
+
+  constructor(node: AccountManager['node'], logger: Logger) {
+    const { rootCas, directory } = node.config.acme
+    const settings = { cert: '', key: '', rootCas, serverName: '', insecureSkipVerify: false }
+    this.node = node
+    this.logger = logger
+    this.trust = new ClientTlsFiles(settings, 'acme', logger)
+    this.recordKey = getAccountId(directory)
+  }
+
+  /**
+   * Returns a client for ARI and revocation requests, which need no account. Do not use it for
+   * orders.
+   */
+  async getClient(): Promise<AcmeClient> {
+    return this.getClientForKey(this.stored?.key ?? (this.nextKey ??= newPrivateKey()))
+  }
+
+  /**
+   * Runs a task with the account, registering one first if necessary. If the account turns out to
+   * be unusable, replaces it and retries the task once.
+   */
+  async withAccount<Result>(
+    signal: AbortSignal,
+    task: (account: Account) => Promise<Result>,
+  ): Promise<Result> {
+    const key = await this.getOrCreateKey(signal)
+    try {
+      const result = await task(await this.resolveAccount(key, signal))
+      // The client may have re-registered a key that the CA no longer knew. Store the new URL.
+      await this.resolveAccount(key, signal).catch(() => {})
+      return result
+    } catch (error) {
+      if (!(error instanceof AcmeError) || error.code !== 'account') throw error
+      const next = await this.changes.run(async () => this.replaceUnusable(key, error, signal))
+      return task(await this.resolveAccount(next.key, signal))
+    }
+  }
+
+  /**
+   * Registers a new key, stores it as the cluster's account, and returns the account URL. If the CA
+   * rejects the registration, the old account is kept.
+   */
+  async replaceAccount(signal: AbortSignal): Promise<string> {
+    return this.changes.run(async () => {
+      const account = await this.registerNext(signal)
+      await this.node.records.put(ACCOUNT, this.recordKey, account)
+      this.nextKey = undefined
+      return account.url
+    })
+  }
+
+  /** Backfills the account URL if the stored record does not have one. */
+  async backfillUrl(signal: AbortSignal): Promise<void> {
+    const { stored } = this
+    if (stored !== undefined && stored.url === undefined)
+      await this.resolveAccount(stored.key, signal)
+  }
+
+  private get stored(): StoredAccount | undefined {
+    return this.node.records.get(ACCOUNT, this.recordKey)?.value
+  }
+
+  /** Reads the cluster's latest account record. A no-op compare-and-set forces the fetch. */
+  private async fetchLatest(): Promise<StoredAccount | undefined> {
+    await this.node.records.compareAndSet(ACCOUNT, this.recordKey, () => undefined, 'best-effort')
+    return this.stored
+  }
+
+  private async getOrCreateKey(signal: AbortSignal): Promise<string> {
+    const createFirst = async (): Promise<StoredAccount> =>
+      (await this.fetchLatest()) ?? this.compareAndSwap(undefined, await this.registerNext(signal))
+    return (this.stored ?? (await this.changes.run(createFirst))).key
+  }
+
+  /**
+   * Returns the account for a key. Fetches its URL from the CA once per client, and updates the
+   * record if the URL has changed.
+   */
+  private async resolveAccount(key: string, signal: AbortSignal): Promise<Account> {
+    const getClient = this.getClientForKey(key)
+    const url = await getClient.register(signal)
+    const { stored } = this
+    if (stored?.key === key && stored.url !== url) {
+      await this.compareAndSwap(key, { ...stored, url })
+      const reason = 'the CA no longer knew the previous account'
+      if (stored.url !== undefined) this.logger.warn('acme account replaced', { url, reason })
+    }
+    return { getClient, id: sha256(key).toString('hex') }
+  }
+
+  private async replaceUnusable(
+    unusableKey: string,
+    cause: AcmeError,
+    signal: AbortSignal,
+  ): Promise<StoredAccount> {
+    const current = await this.fetchLatest()
+    if (current !== undefined && current.key !== unusableKey) return current
+    const allowedAtMs = (current?.replacedMs ?? -Infinity) + REPLACE_INTERVAL_MIN_MS
+    if (Date.now() < allowedAtMs) {
+      const message =
+        'the replacement account is unusable too, and will be replaced after ' +
+        formatTimestamp(allowedAtMs)
+      throw new AcmeError('account', message, { cause })
+    }
+    const registered = await this.registerNext(signal)
+    const next = await this.compareAndSwap(current?.key, { ...registered, replacedMs: Date.now() })
+    this.logger.warn('acme account replaced', { url: next.url, reason: describeError(cause) })
+    return next
+  }
+
+  private async registerNext(signal: AbortSignal): Promise<{ key: string; url: string }> {
+    if (this.nextKey === this.stored?.key) this.nextKey = undefined
+    const key = (this.nextKey ??= newPrivateKey())
+    try {
+      return { key, url: await this.getClientForKey(key).register(signal) }
+    } catch (error) {
+      if (error instanceof AcmeError && error.code === 'account') this.nextKey = undefined
+      throw error
+    }
+  }
+
+  /**
+   * Stores `value` unless another node has changed the key. Returns the account that is now stored.
+   */
+  private async compareAndSwap(
+    expectedKey: string | undefined,
+    value: StoredAccount,
+  ): Promise<StoredAccount> {
+    await this.node.records.compareAndSet(
+      ACCOUNT,
+      this.recordKey,
+      (current) => (current?.key === expectedKey ? { value } : undefined),
+      'best-effort',
+    )
+    const { stored } = this
+    if (stored === undefined)
+      throw new Error(
+        'the account created by another node has not been replicated to this node yet',
+      )
+    if (stored.key === this.nextKey) this.nextKey = undefined
+    return stored
+  }
+
+  private getClientForKey(accountKey: string): AcmeClient {
+    const { directory, email, externalAccount } = this.node.config.acme
+    const tls = this.trust.current
+    const parts = [accountKey, tls, externalAccount.hmacKey.reveal()]
+    if (this.cachedClient?.parts.every((part, index) => part === parts[index]) !== true) {
+      const binding = externalAccount.keyId === '' ? undefined : externalAccount
+      const options = { directory, tls, accountKey, email: email || undefined, binding }
+      this.cachedClient = { parts, getClient: new AcmeClient(options) }
+    }
+    return this.cachedClient.getClient
+  }
+}

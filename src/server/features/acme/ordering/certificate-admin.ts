@@ -1,0 +1,160 @@
+import { randomUUID } from 'node:crypto'
+import type { Logger } from '../../../../log/logger.ts'
+import { DAY_MS } from '../../../../std/duration.ts'
+import { describeError } from '../../../../std/errors.ts'
+import { ApiError } from '../../../admin/api/operation.ts'
+import { formatTimestamp } from '../../../admin/api/schema.ts'
+import type { NodeServices } from '../../feature.ts'
+import {
+  type AccountDocument,
+  type RequestedDocument,
+  REVOCATION_REASONS,
+  type RevocationReason,
+  type RevokedDocument,
+} from '../certificate-documents.ts'
+import { AcmeError } from '../protocol/acme-error.ts'
+import { CERTIFICATE, REQUEST, REVOCATION, certificateKey } from '../records.ts'
+import type { OrderRunner } from './order-runner.ts'
+import type { OrderPlan, PlannedName } from './order-plan.ts'
+import { getRecentIssuanceTimes, isBackingOff } from './schedule.ts'
+
+/**
+ * The timeout for a CA request that an operator is waiting for. CLI commands time out after 15 s.
+ */
+const CA_TIMEOUT_MS = 12_000
+
+/** Let's Encrypt's per-name rate limits: certificates per week, and failed validations per hour. */
+const WEEKLY_CERTIFICATES_MAX = 5
+const FAILED_VALIDATIONS_MAX = 5
+
+interface CertificateAdminDeps extends Pick<NodeServices, 'config' | 'records'> {
+  readonly orders: OrderRunner
+  readonly logger: Logger
+  readonly plan: () => OrderPlan
+}
+
+/**
+ * The admin actions for automatic certificates, available on any node. A renewal is only written to
+ * the records, and the lease holder places the order. The other actions call the CA directly.
+ */
+export class CertificateAdmin {
+  private readonly deps: CertificateAdminDeps
+
+  constructor(deps: CertificateAdminDeps) {
+    this.deps = deps
+  }
+
+  async renew(name: string): Promise<RequestedDocument | ApiError> {
+    const plan = this.deps.plan()
+    const planned = plan.names.get(name)
+    if (planned !== undefined) return { name, ...(await this.requestOrder(planned)) }
+    const listed = plan.toDocuments().find((certificate) => certificate.name === name)
+    if (listed === undefined) return noCertificateError(name, plan)
+    const notNeededMessage = `nothing needs ${name} now; it is renewed when its endpoint is online`
+    return new ApiError(
+      409,
+      listed.state === 'ineligible' ? String(listed.last_error) : notNeededMessage,
+    )
+  }
+
+  async revoke(name: string, reason: RevocationReason): Promise<RevokedDocument | ApiError> {
+    const { config, records, orders, plan, logger } = this.deps
+    const certificate = records.get(CERTIFICATE, name)?.value
+    if (certificate === undefined) return noCertificateError(name, plan())
+    const { chain, key, directory } = certificate
+    if (directory !== config.acme.directory) {
+      return new ApiError(409, `another authority has issued the certificate: ${directory}`)
+    }
+    const client = await orders.accounts.getClient()
+    const refusal = await callCa(async (signal) =>
+      client.revoke(chain, key, REVOCATION_REASONS[reason], signal),
+    )
+    if (refusal instanceof ApiError) return refusal
+    logger.warn('certificate revoked', { name, reason })
+    const revocation = { revokedMs: Date.now() }
+    await records.put(
+      REVOCATION,
+      certificateKey(name, certificate),
+      revocation,
+      certificate.notAfterMs,
+    )
+    const planned = plan().names.get(name)
+    if (planned !== undefined)
+      return { name, next: 'renewal', ...(await this.requestOrder(planned)) }
+    return { name, next: 'removal', ...(await records.delete(CERTIFICATE, name)) }
+  }
+
+  async replaceAccount(): Promise<AccountDocument | ApiError> {
+    const { records, orders, plan, logger } = this.deps
+    const url = await callCa(async (signal) => orders.accounts.replaceAccount(signal))
+    if (url instanceof ApiError) return url
+    logger.warn('acme account replaced', { url, reason: 'requested by an operator' })
+    await records.putAll(
+      REQUEST,
+      [...plan().names.values()].filter(isBackingOff).map(toRequestRecord),
+    )
+    return { account_url: url }
+  }
+
+  private async requestOrder(planned: PlannedName): Promise<Omit<RequestedDocument, 'name'>> {
+    const writeResult = await this.deps.records.putAll(REQUEST, [toRequestRecord(planned)])
+    const warnings = [...getRateLimitWarnings(planned, Date.now()), ...(writeResult.warnings ?? [])]
+    return { ...writeResult, ...(warnings.length > 0 && { warnings }) }
+  }
+}
+
+function toRequestRecord({ name, certificate }: PlannedName) {
+  const value = { id: randomUUID(), certificate: certificateKey(name, certificate) }
+  return [name, { value, expiresAtMs: Date.now() + DAY_MS }] as const
+}
+
+/**
+ * Yields a warning for each CA rate limit that an order may hit now. These are estimates, since
+ * only the CA has the real counts.
+ */
+export function* getRateLimitWarnings(planned: PlannedName, nowMs: number): Generator<string> {
+  const { name, certificate, isRenewal, progress, deferral } = planned
+  const { isLimited = false, retryMs = 0, error, failedValidations = 0 } = progress ?? {}
+  if (isLimited && retryMs > nowMs) {
+    yield `the CA has asked Piko to wait until ${formatTimestamp(retryMs)}: ${error}`
+  }
+  const issueCount = isRenewal ? getRecentIssuanceTimes(certificate, nowMs).length : 0
+  if (issueCount >= WEEKLY_CERTIFICATES_MAX - 1) {
+    yield (
+      `${name} has been issued ${issueCount} certificates within 7 days; Let's Encrypt allows ` +
+        `${WEEKLY_CERTIFICATES_MAX}, and then one every 34 hours`
+    )
+  }
+  if (failedValidations >= FAILED_VALIDATIONS_MAX - 1) {
+    yield (
+      `${failedValidations} validations of ${name} have failed; Let's Encrypt allows ` +
+        `${FAILED_VALIDATIONS_MAX} within an hour, and then one every 12 minutes`
+    )
+  }
+  if (deferral !== undefined) {
+    yield (
+      `the name was deferred: ${deferral.reason}. Let's Encrypt allows a domain 50 new ` +
+        'certificates within 7 days'
+    )
+  }
+}
+
+function noCertificateError(name: string, { names }: OrderPlan): ApiError {
+  if (names.has(name)) return new ApiError(409, `${name} has no certificate yet`)
+  const wildcard = name.replace(/^[^.]+/, '*')
+  const hint = names.has(wildcard) ? `${wildcard} covers it` : 'piko status certificates lists all'
+  return new ApiError(404, `no automatic certificate for ${JSON.stringify(name)}; ${hint}`)
+}
+
+async function callCa<Result>(
+  request: (signal: AbortSignal) => Promise<Result>,
+): Promise<Result | ApiError> {
+  const signal = AbortSignal.timeout(CA_TIMEOUT_MS)
+  try {
+    return await request(signal)
+  } catch (error) {
+    if (signal.aborted) return new ApiError(504, 'the authority has not answered in time')
+    if (error instanceof AcmeError) return new ApiError(502, describeError(error))
+    throw error
+  }
+}

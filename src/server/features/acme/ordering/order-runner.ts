@@ -1,0 +1,269 @@
+import type { Logger } from '../../../../log/logger.ts'
+import { DAY_MS } from '../../../../std/duration.ts'
+import { describeError } from '../../../../std/errors.ts'
+import { formatTimestamp } from '../../../admin/api/schema.ts'
+import { deriveEventId } from '../../../events/event-bus.ts'
+import type { NodeServices } from '../../feature.ts'
+import { createDnsSolver } from '../dns/dns-solver.ts'
+import type { RenewalInfo } from '../protocol/acme-client.ts'
+import type { ChallengeSolver } from '../protocol/challenge-solver.ts'
+import { getRootNames, type IssuedCertificate } from '../protocol/issued-certificate.ts'
+import { CERTIFICATE, PROGRESS, type OrderProgress, type StoredCertificate } from '../records.ts'
+import type { ChallengeType } from '../settings.ts'
+import { AccountManager, type Account } from './account-manager.ts'
+import { RecordSolver } from './record-solver.ts'
+import {
+  getOrderDueMs,
+  hasFailedWithOtherSettings,
+  getRecentIssuanceTimes,
+  progressAfterIssue,
+  WEEK_MS,
+  type NameStatus,
+} from './schedule.ts'
+import {
+  toAriFailureUpdate,
+  toFailureUpdate,
+  ARI_POLL_INTERVAL_MS,
+  NO_ORDER,
+  ORDER_FAILURES_MAX,
+} from './failure-backoff.ts'
+import { isWildcard, readStatus, type WantedName } from './wanted-names.ts'
+
+type OrderServices = Pick<NodeServices, 'config' | 'records' | 'calls' | 'table' | 'events'>
+
+interface OrderSettings {
+  /** The allowed challenge types, in the order in which they are tried. */
+  readonly challengeTypes: readonly ChallengeType[]
+  /** A hash of the settings that affect whether an order can succeed. */
+  readonly settings: string
+}
+
+/** The state of one host name during one job. `signal` aborts when this node loses the lease. */
+interface Attempt extends WantedName, NameStatus {
+  progress: OrderProgress
+  readonly signal: AbortSignal
+}
+
+/**
+ * Runs the per-name jobs: orders, and requests for renewal information (ARI). Each step is saved in
+ * the records before the next one starts:
+ *
+ *     admitted to the budget ─▶ order URL and key ─┬─▶ certificate ─▶ renewal information
+ *                                                  └─▶ error and next retry time
+ *
+ * Any node can therefore take over after a crash. If the order URL was saved, the next node resumes
+ * that order, and downloads the certificate if it has been issued in the meantime. Otherwise it
+ * places a new order. The lost order was never finalized, so no certificate is issued twice.
+ *
+ * CA and challenge failures are saved together with the next retry time, and do not reject. The
+ * methods reject only if the records cannot be read or written, or if the signal aborts.
+ */
+export class OrderRunner {
+  readonly accounts: AccountManager
+  private readonly node: OrderServices
+  private readonly logger: Logger
+  /** All orders share this solver, so that only one DNS record changes at a time. */
+  private readonly dnsSolver: ChallengeSolver
+
+  constructor(node: OrderServices, logger: Logger) {
+    this.node = node
+    this.logger = logger
+    this.accounts = new AccountManager(node, logger)
+    this.dnsSolver = createDnsSolver(node.config.acme.dns, (error) => {
+      logger.warn('DNS challenge record not removed', { reason: describeError(error) })
+    })
+  }
+
+  /** Orders or renews the certificate, unless another node has just done so. */
+  async order(
+    wanted: WantedName,
+    orderSettings: OrderSettings,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { challengeTypes, settings } = orderSettings
+    const attempt = await this.loadAttempt(wanted, signal)
+    if (getOrderDueMs(attempt) > Date.now() && !hasFailedWithOtherSettings(attempt, settings))
+      return
+    const types = isWildcard(wanted.name) ? (['dns-01'] as const) : challengeTypes
+    const savedIndex = types.findIndex((type) => type === attempt.progress.challenge)
+    const typeIndex = savedIndex === -1 ? 0 : savedIndex
+    const challenge = types[typeIndex] as ChallengeType
+    const { requestId } = attempt
+    await this.save(attempt, { challenge, settings, ...(requestId && { requestId, ...NO_ORDER }) })
+    let issued: IssuedCertificate
+    try {
+      issued = await this.obtain(attempt, challenge)
+    } catch (error) {
+      signal.throwIfAborted()
+      return this.recordFailure(
+        attempt,
+        error,
+        types[(typeIndex + 1) % types.length] as ChallengeType,
+      )
+    }
+    return this.recordSuccess(attempt, issued)
+  }
+
+  /**
+   * Asks the CA for its suggested renewal window, and saves a random time within it (RFC 9773
+   * §4.2).
+   */
+  async refreshRenewalInfo(wanted: WantedName, signal: AbortSignal): Promise<void> {
+    const attempt = await this.loadAttempt(wanted, signal)
+    const { name, certificate, progress } = attempt
+    if (certificate === undefined || (progress.askMs ?? 0) > Date.now()) return
+    let change: Partial<OrderProgress>
+    try {
+      const client = await this.accounts.getClient()
+      change = toRenewalUpdate(await client.renewalInfo(certificate.chain, signal), certificate)
+    } catch (error) {
+      this.logger.debug('renewal information not available', { name, reason: describeError(error) })
+      change = toAriFailureUpdate(progress, error, Date.now())
+    }
+    await this.save(attempt, change)
+    // Ignore errors: if the account is unusable, the next order replaces it.
+    await this.accounts.backfillUrl(signal).catch(() => {})
+  }
+
+  /**
+   * Reads the latest records for a name. The previous lease holder's last writes may not have
+   * reached this node yet, so a no-op compare-and-set fetches them first.
+   */
+  private async loadAttempt(wanted: WantedName, signal: AbortSignal): Promise<Attempt> {
+    const { records, config } = this.node
+    const { name, source, tenantId } = wanted
+    const { directory } = config.acme
+    await records.compareAndSet(PROGRESS, name, () => undefined, 'best-effort')
+    await records.compareAndSet(CERTIFICATE, name, () => undefined, 'best-effort')
+    const status = readStatus(this.node, name)
+    const renewed = status.isRenewal ? status.certificate : undefined
+    const progress = status.progress ?? {
+      directory,
+      replacesMs: renewed?.notAfterMs ?? 0,
+      admittedMs: renewed === undefined ? Date.now() : 0,
+      tenantId,
+      failures: 0,
+    }
+    return { name, source, tenantId, ...status, progress, signal }
+  }
+
+  private async obtain(attempt: Attempt, challenge: ChallengeType): Promise<IssuedCertificate> {
+    const { name, isRenewal, signal } = attempt
+    this.logger.info(isRenewal ? 'renewing certificate' : 'ordering certificate', {
+      name,
+      challenge,
+    })
+    const solver = this.getSolver(challenge)
+    return this.accounts.withAccount(signal, async (account) =>
+      this.obtainWithAccount(account, attempt, solver),
+    )
+  }
+
+  private async obtainWithAccount(
+    { getClient, id }: Account,
+    attempt: Attempt,
+    solver: ChallengeSolver,
+  ): Promise<IssuedCertificate> {
+    const { name, certificate, isRenewal, progress, signal } = attempt
+    const { orderUrl: url, orderKey: key, orderAccount = id, orderFailures = 0 } = progress
+    const { profile, preferredChain } = this.node.config.acme
+    const canResume = url !== undefined && key !== undefined && orderAccount === id
+    return getClient.order([name], solver, {
+      replaces: isRenewal ? certificate?.chain : undefined,
+      profile,
+      preferredChain,
+      resume: canResume ? { url, key } : undefined,
+      onlyIfFinalized: orderFailures >= ORDER_FAILURES_MAX,
+      onPlaced: async (placed) => {
+        const order = { orderUrl: placed.url, orderKey: placed.key, orderAccount: id }
+        await this.save(attempt, { ...NO_ORDER, ...order, orderedMs: Date.now() })
+      },
+      signal,
+    })
+  }
+
+  private getSolver(type: ChallengeType): ChallengeSolver {
+    const isExternal = type === 'dns-01' && this.node.config.acme.dns.bindAddr === undefined
+    return isExternal ? this.dnsSolver : new RecordSolver(type, this.node)
+  }
+
+  /**
+   * Saves the certificate, then the progress. The certificate is written even if the lease has been
+   * lost, since it is valid either way. `computeStatus` handles a crash between the two writes.
+   */
+  private async recordSuccess(attempt: Attempt, issued: IssuedCertificate): Promise<void> {
+    const { name, tenantId, isRenewal, progress } = attempt
+    const { chain, key, notBeforeMs, notAfterMs } = issued
+    const { directory } = progress
+    const receivedMs = Date.now()
+    const earlierMs = isRenewal ? getRecentIssuanceTimes(attempt.certificate, receivedMs) : []
+    const certificate = { chain, key, directory, notBeforeMs, notAfterMs, receivedMs, earlierMs }
+    await this.node.records.put(CERTIFICATE, name, certificate, notAfterMs)
+    const expires = formatTimestamp(notAfterMs)
+    this.logger.info('certificate issued', { name, expires })
+    const { preferredChain } = this.node.config.acme
+    if (preferredChain !== '' && !getRootNames(chain).includes(preferredChain)) {
+      this.logger.warn('the CA does not offer acme.preferred_chain', { name })
+    }
+    const id = deriveEventId('certificate.issued', chain)
+    const data = { expires, renewal: isRenewal }
+    this.node.events.emit({ type: 'certificate.issued', subject: name, tenantId, data, id })
+    // The CA counts a new name from its first certificate, so its week in the budget restarts now.
+    const admittedMs = progress.replacesMs === 0 ? Date.now() : progress.admittedMs
+    await this.save(
+      { ...attempt, progress: progressAfterIssue(progress, certificate) },
+      { admittedMs },
+    )
+  }
+
+  /** Saves the error, the next retry time, and whether the order is kept or abandoned. */
+  private async recordFailure(
+    attempt: Attempt,
+    error: unknown,
+    nextType: ChallengeType,
+  ): Promise<void> {
+    const { name, tenantId, certificate } = attempt
+    const change = toFailureUpdate(attempt, { error, nextType, nowMs: Date.now() })
+    const { failures, error: reason, retryMs } = change
+    await this.save(attempt, change)
+    const next = formatTimestamp(retryMs)
+    this.logger.warn('certificate not issued; retrying', { name, reason, 'next-attempt': next })
+    const expires = certificate && formatTimestamp(certificate.notAfterMs)
+    const data = { error: reason, failures, next_attempt: next, ...(expires && { expires }) }
+    this.node.events.emit({ type: 'certificate.failed', subject: name, tenantId, data })
+  }
+
+  /**
+   * Writes the progress record, unless the lease has been lost. The record expires at the latest
+   * of: the certificate's expiry, the end of the name's week in the budget, and one day after the
+   * next retry.
+   */
+  private async save(attempt: Attempt, change: Partial<OrderProgress>): Promise<void> {
+    attempt.signal.throwIfAborted()
+    const progress = { ...attempt.progress, ...change }
+    const { replacesMs, admittedMs, retryMs = 0 } = progress
+    const expiresAtMs = Math.max(
+      replacesMs,
+      admittedMs + WEEK_MS,
+      Math.max(retryMs, Date.now()) + DAY_MS,
+    )
+    attempt.progress = progress
+    await this.node.records.put(PROGRESS, attempt.name, progress, expiresAtMs)
+  }
+}
+
+/**
+ * Returns the progress update after an ARI request. If the CA suggests no window, the previous one
+ * is kept.
+ */
+function toRenewalUpdate(
+  renewalInfo: RenewalInfo | undefined,
+  { notBeforeMs, receivedMs = notBeforeMs }: StoredCertificate,
+): Partial<OrderProgress> {
+  const askMs = Math.ceil(Date.now() + (renewalInfo?.retryAfterMs ?? ARI_POLL_INTERVAL_MS))
+  if (renewalInfo === undefined) return { askMs, askFailures: undefined }
+  const { startMs, endMs, explanationUrl } = renewalInfo
+  const renewMs = Math.round(startMs + Math.random() * (endMs - startMs))
+  const urgentMs = endMs < receivedMs + DAY_MS ? endMs : undefined
+  return { askMs, askFailures: undefined, renewMs, urgentMs, explanationUrl }
+}

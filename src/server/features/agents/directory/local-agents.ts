@@ -1,0 +1,216 @@
+import { randomUUID } from 'node:crypto'
+import { parseHostPort } from '../../../../std/host-port.ts'
+import { splitRouteKey } from '../../../tenants/route-key.ts'
+import type { Tunnel } from '../../../tunnels/tunnel.ts'
+import { getEnrolledAgent } from '../agent-record.ts'
+import {
+  type LastSeen,
+  MERGE_WINDOW_MS,
+  takeFitting,
+  mergeLastSeen,
+  listedId,
+  normalizeListeners,
+  encodeListener,
+} from './last-seen.ts'
+import { getMachineId, type MachineSpan, summarizeMachines } from './machines.ts'
+
+/** One feed entry: the current state of an agent on one process. Sent between nodes. */
+export interface AgentFeedEntry {
+  /** The agent's `listedId`. */
+  readonly id: string
+  readonly serial: number
+  /** 0 if the agent has disconnected from this process. */
+  readonly tunnels: number
+  /** The last-seen state. The property keeps this name for compatibility with 0.3.0 nodes. */
+  readonly sighting: LastSeen
+  /** The result of `summarizeMachines` for the agent's tunnels. */
+  readonly machine?: string | undefined
+}
+
+/** The changes on one process since the reader's cursor. */
+export interface FeedPage {
+  readonly feedId: string
+  readonly changes: readonly AgentFeedEntry[]
+  readonly hasMore: boolean
+}
+
+/** The last serial number that a reader has received, by feed ID. */
+export type FeedCursors = Readonly<Record<string, unknown>>
+
+interface LocalAgent {
+  readonly tunnels: Set<Tunnel>
+  serial: number
+  /** What the most recently closed tunnels had announced. */
+  lastClosed: LastSeen | undefined
+}
+
+/**
+ * The maximum number of disconnected agents that a feed retains so that readers learn of the
+ * disconnects.
+ */
+const DISCONNECTED_MAX = 20_000
+
+/**
+ * The maximum number of machines that a process reports per agent. Two are enough to detect a
+ * clone.
+ */
+const MACHINES_MAX = 8
+
+/**
+ * Publishes the agents connected to this process as a change feed that every node reads. Each
+ * change gets the next serial number, and a reader requests the changes after the last one that it
+ * has seen. The feed keeps only the latest change per agent, so frequent reconnects do not make it
+ * grow.
+ *
+ *     serial   7 pump-2, 2 tunnels │ 9 pump-5, left │ 12 pump-1, 1 tunnel
+ *                                  ▲ a reader at 8 gets the rest
+ */
+export class LocalAgents {
+  private feedId = randomUUID()
+  /** Keyed by `listedId`, in serial number order. */
+  private readonly entries = new Map<string, LocalAgent>()
+  /** Tunnels of enrolled agents whose token has no machine ID. A renewed token may add one. */
+  private readonly tunnelsWithoutMachine = new Set<Tunnel>()
+  private serial = 0
+  private disconnectedCount = 0
+
+  /** Registers a tunnel. Call the returned function when the tunnel closes. */
+  addTunnel(tunnel: Tunnel): () => void {
+    const id = getListedId(tunnel)
+    const existing = this.entries.get(id)
+    if (existing?.tunnels.size === 0) this.disconnectedCount -= 1
+    const entry = existing ?? { tunnels: new Set(), serial: 0, lastClosed: undefined }
+    entry.tunnels.add(tunnel)
+    const { agentPublicKey, agentMachine } = tunnel.grant ?? {}
+    if (agentPublicKey !== undefined && agentMachine === undefined)
+      this.tunnelsWithoutMachine.add(tunnel)
+    this.markChanged(id, entry)
+    return () => {
+      entry.tunnels.delete(tunnel)
+      this.tunnelsWithoutMachine.delete(tunnel)
+      entry.lastClosed = mergeLastSeen(
+        entry.lastClosed,
+        toLastSeen(tunnel, Date.now(), [tunnel]),
+        MERGE_WINDOW_MS,
+      )
+      this.markChanged(id, entry)
+      if (entry.tunnels.size === 0 && ++this.disconnectedCount > DISCONNECTED_MAX)
+        this.restartFeed()
+    }
+  }
+
+  read(cursors: FeedCursors, bytesMax: number): FeedPage {
+    this.publishRenewed()
+    const { feedId } = this
+    const afterSerial = Number(cursors[feedId] ?? 0)
+    const changes =
+      afterSerial === this.serial ? [] : takeFitting(this.changesAfter(afterSerial), bytesMax)
+    return { feedId, changes, hasMore: (changes.at(-1)?.serial ?? this.serial) < this.serial }
+  }
+
+  /** Returns the lowest RTT of each given agent for which this process has measured one. */
+  roundTrips(ids: readonly unknown[]): [id: string, ms: number][] {
+    return ids.map(String).flatMap((id): [string, number][] => {
+      let shortestMs = Number.POSITIVE_INFINITY
+      for (const tunnel of this.entries.get(id)?.tunnels ?? []) {
+        shortestMs = Math.min(shortestMs, tunnel.stats().rttMs ?? shortestMs)
+      }
+      return Number.isFinite(shortestMs) ? [[id, shortestMs]] : []
+    })
+  }
+
+  /** Returns the machines from which the given agents have tunnels that accept requests. */
+  machines(ids: readonly unknown[], nowMs: number): MachineSpan[] {
+    return ids.map(String).flatMap((id) => {
+      const spans = new Map<string, MachineSpan>()
+      // The oldest tunnel comes first.
+      for (const tunnel of this.entries.get(id)?.tunnels ?? []) {
+        const machine = getTunnelMachine(tunnel)
+        if (machine === undefined || !tunnel.isStaying) continue
+        const quietForMs = nowMs - tunnel.heardMs
+        const existing = spans.get(machine)
+        if (existing !== undefined && existing.quietForMs <= quietForMs) continue
+        const openForMs = existing?.openForMs ?? nowMs - tunnel.openedMs
+        spans.set(machine, { id, machine, address: getRemoteIp(tunnel), openForMs, quietForMs })
+      }
+      return [...spans.values()].slice(0, MACHINES_MAX)
+    })
+  }
+
+  private publishRenewed(): void {
+    for (const tunnel of this.tunnelsWithoutMachine) {
+      if (tunnel.grant?.agentMachine === undefined) continue
+      this.tunnelsWithoutMachine.delete(tunnel)
+      const id = getListedId(tunnel)
+      const entry = this.entries.get(id)
+      if (entry !== undefined) this.markChanged(id, entry)
+    }
+  }
+
+  private *changesAfter(afterSerial: number): Generator<AgentFeedEntry> {
+    for (const [id, { serial, tunnels, lastClosed }] of this.entries) {
+      if (serial <= afterSerial) continue
+      const openTunnels = [...tunnels]
+      const newest = openTunnels.at(-1)
+      const current = newest && toLastSeen(newest, newest.stats().connectedAtMs, openTunnels)
+      const machine = summarizeMachines(openTunnels.map(getTunnelMachine))
+      yield {
+        id,
+        serial,
+        tunnels: openTunnels.length,
+        sighting: current ?? (lastClosed as LastSeen),
+        machine,
+      }
+    }
+  }
+
+  private markChanged(id: string, entry: LocalAgent): void {
+    entry.serial = ++this.serial
+    this.entries.delete(id)
+    this.entries.set(id, entry)
+  }
+
+  /**
+   * Drops the disconnected agents. A reader may not have seen all of those disconnects, so the feed
+   * gets a new ID. Readers then read it from the start and close all tunnels of the old feed.
+   */
+  private restartFeed(): void {
+    for (const [id, { tunnels }] of this.entries) if (tunnels.size === 0) this.entries.delete(id)
+    this.disconnectedCount = 0
+    this.feedId = randomUUID()
+  }
+}
+
+/**
+ * Returns the `listedId` of a tunnel's agent. Go Piko agents announce no name, so they are listed
+ * by address.
+ */
+function getListedId(tunnel: Tunnel): string {
+  const { grant, agent, tenantId } = tunnel
+  const enrolled = getEnrolledAgent(grant)
+  if (enrolled !== undefined) return listedId({ ...enrolled, isEnrolled: true })
+  return listedId({ name: agent.name || getRemoteIp(tunnel), tenantId, isEnrolled: false })
+}
+
+function toLastSeen(tunnel: Tunnel, atMs: number, tunnels: readonly Tunnel[]): LastSeen {
+  const { version, platform } = tunnel.agent
+  return {
+    atMs: Math.round(atMs),
+    version,
+    platform,
+    address: getRemoteIp(tunnel),
+    listeners: normalizeListeners(
+      tunnels.map(({ routeKey, agent }) =>
+        encodeListener(splitRouteKey(routeKey).endpointId, Object.fromEntries(agent.labels)),
+      ),
+    ),
+  }
+}
+
+function getTunnelMachine(tunnel: Tunnel): string | undefined {
+  return getMachineId(tunnel.grant?.agentMachine, getRemoteIp(tunnel))
+}
+
+function getRemoteIp({ remoteAddress }: Tunnel): string {
+  return parseHostPort(remoteAddress)?.host ?? remoteAddress
+}

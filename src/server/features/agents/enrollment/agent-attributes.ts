@@ -1,0 +1,37 @@
+import { isLabel, LABELS_MAX } from '../../../../protocol/agent-announcement.ts'
+import { endpointIdError } from '../../../../net/endpoint-id.ts'
+
+/**
+ * The maximum number of patterns per agent, including shared ones. Every token carries all of them.
+ */
+export const PATTERNS_MAX = 16
+
+/** An agent's attributes: the endpoints that it may listen on, and its labels. */
+interface AgentAttributes {
+  readonly listen?: readonly string[] | undefined
+  readonly labels?: Readonly<Record<string, string>> | undefined
+}
+
+/**
+ * Returns a validation error, or undefined if the attributes are valid. `{name}` is checked as if
+ * it expanded to the longest possible name.
+ */
+export function validateAgentAttributes(
+  attributes: AgentAttributes,
+  tenantId: string,
+): string | undefined {
+  const { listen = [], labels = {} } = attributes
+  if (listen.length > PATTERNS_MAX) {
+    return `listen must have 1 to ${PATTERNS_MAX} patterns, with the shared ones`
+  }
+  for (const pattern of listen) {
+    const longest = pattern.replaceAll('{name}', 'x'.repeat(63))
+    const error =
+      endpointIdError(longest, tenantId) ??
+      (/[{}]|\*./.test(longest) ? 'only {name}, and * at the end, have a meaning' : undefined)
+    if (error !== undefined) return `listen has ${JSON.stringify(pattern.slice(0, 100))}: ${error}`
+  }
+  const pairs = Object.entries(labels)
+  if (pairs.length <= LABELS_MAX && pairs.every((pair) => isLabel(...pair))) return undefined
+  return `labels must be at most ${LABELS_MAX}, with names and values as the labels of listeners`
+}

@@ -1,0 +1,140 @@
+import type { RecordStore } from '../../../records/record-store.ts'
+import type { TenantDirectory } from '../../../tenants/tenant-directory.ts'
+import { type AgentRecord, getSharedPatterns, splitAgentKey } from '../agent-record.ts'
+import { EndpointClaims } from './endpoint-claims.ts'
+import { CLEARED } from './join-key.ts'
+
+/** An agent record together with its `agentKey`. */
+export interface EnrolledAgent {
+  readonly key: string
+  readonly agent: AgentRecord
+}
+
+/**
+ * Returns a unique ID for one enrollment. Re-enrolling under the same name yields a different ID.
+ */
+export function enrollmentId({ key, agent }: EnrolledAgent): string {
+  return `${key} ${agent.enrolledAtMs} ${agent.publicKey}`
+}
+
+/** An in-memory index of the AGENT records by name, public key, endpoint and join key. */
+export class AgentIndex {
+  private readonly tenants: TenantDirectory
+  private readonly agents = new Map<string, AgentRecord>()
+  private readonly keysByPublicKey = new Map<string, string>()
+  private readonly countsByJoinKey = new Map<string, number>()
+  /** The number of agents that hold each shared pattern, keyed by `toSharedKey`. */
+  private readonly sharedCounts = new Map<string, number>()
+  /** Undefined in workers, which never decide enrollments. */
+  private readonly claims: EndpointClaims | undefined
+
+  constructor(tenants: TenantDirectory, isPrimary: boolean) {
+    this.tenants = tenants
+    this.claims = isPrimary ? new EndpointClaims() : undefined
+  }
+
+  get size(): number {
+    return this.agents.size
+  }
+
+  get(key: string): AgentRecord | undefined {
+    return this.agents.get(key)
+  }
+
+  findByPublicKey(publicKey: string): EnrolledAgent | undefined {
+    const key = this.keysByPublicKey.get(publicKey)
+    return key === undefined ? undefined : { key, agent: this.agents.get(key) as AgentRecord }
+  }
+
+  /** Whether an operator has removed the agent, or has recreated its tenant under the same ID. */
+  isRevoked({ key, agent }: EnrolledAgent): boolean {
+    const { tenantId } = splitAgentKey(key)
+    return agent.state === 'removed' || this.tenants.isReplaced(tenantId, agent.tenantIncarnation)
+  }
+
+  /** Adds or replaces an agent, or deletes it if `agent` is undefined. */
+  set(key: string, agent: AgentRecord | undefined): void {
+    const previous = this.agents.get(key)
+    if (previous !== undefined) {
+      this.agents.delete(key)
+      const { publicKey } = previous
+      if (this.keysByPublicKey.get(publicKey) === key) this.keysByPublicKey.delete(publicKey)
+      this.updateCounts({ key, agent: previous }, -1)
+    }
+    if (agent === undefined) return
+    this.agents.set(key, agent)
+    this.keysByPublicKey.set(agent.publicKey, key)
+    this.updateCounts({ key, agent }, 1)
+  }
+
+  /** Returns the first pattern of a new or changed agent that overlaps another agent's pattern. */
+  findOverlap(enrolled: EnrolledAgent): string | undefined {
+    const { key } = enrolled
+    const previous = this.agents.get(key)
+    if (previous !== undefined) this.updateCounts({ key, agent: previous }, -1)
+    const overlap = this.getUnsharedPatterns(enrolled).find((pattern) =>
+      this.claims?.overlaps(this.toClaim(key, pattern)),
+    )
+    if (previous !== undefined) this.updateCounts({ key, agent: previous }, 1)
+    return overlap
+  }
+
+  /** Returns an agent's patterns, except those already shared among agents of its join key. */
+  getUnsharedPatterns(enrolled: EnrolledAgent): readonly string[] {
+    const { listen, shared = [] } = enrolled.agent
+    return listen.filter(
+      (pattern) =>
+        !shared.includes(pattern) || !this.sharedCounts.has(this.toSharedKey(enrolled, pattern)),
+    )
+  }
+
+  /**
+   * Returns a function that counts a join key's uses. No counter is stored: the count is the number
+   * of agents plus CLEARED records that refer to the key. The function reflects later changes to
+   * this index, but not to the CLEARED records.
+   */
+  createUseCounter(records: Pick<RecordStore, 'list'>): (joinKeyId: string) => number {
+    const cleared = new Map<string, number>()
+    for (const { key: id, value } of records.list(CLEARED)) {
+      const key = id.slice(0, id.indexOf(' '))
+      const agent = this.agents.get(key)
+      // The CLEARED record is written before the AGENT record is deleted. Avoid counting the agent
+      // twice.
+      if (agent !== undefined && enrollmentId({ key, agent }) === id) continue
+      cleared.set(value.joinKeyId, (cleared.get(value.joinKeyId) ?? 0) + 1)
+    }
+    return (id) => (this.countsByJoinKey.get(id) ?? 0) + (cleared.get(id) ?? 0)
+  }
+
+  /**
+   * Qualifies a pattern with its tenant's namespace. Lowercased, because host names are
+   * case-insensitive.
+   */
+  toClaim(key: string, pattern: string): string {
+    return formatClaim(this.tenants.getNamespace(splitAgentKey(key).tenantId), pattern)
+  }
+
+  private updateCounts(enrolled: EnrolledAgent, delta: 1 | -1): void {
+    const { key, agent } = enrolled
+    adjustCount(this.countsByJoinKey, agent.joinKeyId, delta)
+    for (const pattern of getSharedPatterns(agent))
+      adjustCount(this.sharedCounts, this.toSharedKey(enrolled, pattern), delta)
+    for (const pattern of agent.listen) {
+      this.claims?.[delta === 1 ? 'add' : 'delete'](this.toClaim(key, pattern))
+    }
+  }
+
+  private toSharedKey({ key, agent }: EnrolledAgent, pattern: string): string {
+    return `${agent.joinKeyId} ${this.toClaim(key, pattern)}`
+  }
+}
+
+export function formatClaim(namespace: string, pattern: string): string {
+  return `${namespace}/${pattern.toLowerCase()}`
+}
+
+function adjustCount(counts: Map<string, number>, key: string, delta: 1 | -1): void {
+  const updateCounts = (counts.get(key) ?? 0) + delta
+  if (updateCounts === 0) counts.delete(key)
+  else counts.set(key, updateCounts)
+}

@@ -1,0 +1,82 @@
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { KeyRing } from './key-ring.ts'
+import { DatagramCipher, ReplayWindow } from './datagram-cipher.ts'
+
+const WINDOW = 1_024
+
+test('ReplayWindow: accepts each counter once, in any order, unless it is older than the window', () => {
+  const steps = fc.array(fc.tuple(fc.nat(3), fc.nat(4_000)), { maxLength: 200 })
+  fc.assert(
+    fc.property(steps, (drawn) => {
+      const window = new ReplayWindow()
+      const taken = new Set<number>()
+      let highest = -1
+      for (const [kind, number] of drawn) {
+        const counter = kind === 0 ? number : Math.max(0, highest + (number % 40) - 20)
+        const isFresh = !taken.has(counter) && counter > highest - WINDOW
+        expect(window.isFresh(counter)).toBe(isFresh)
+        if (!isFresh) continue
+        window.accept(counter)
+        taken.add(counter)
+        highest = Math.max(highest, counter)
+      }
+    }),
+  )
+})
+
+test('ReplayWindow: a jump of a full window clears all earlier counters', () => {
+  const window = new ReplayWindow()
+  window.accept(0)
+  window.accept(WINDOW)
+  expect(window.isFresh(0)).toBe(false)
+  expect(window.isFresh(1)).toBe(true)
+  window.accept(1_000 * WINDOW)
+  expect(window.isFresh(1_000 * WINDOW - 1)).toBe(true)
+  expect(window.isFresh(WINDOW)).toBe(false)
+})
+
+test('DatagramCipher: evicts the least recently active sender at the sender limit', () => {
+  const keys = new KeyRing(['s3cret'])
+  const [reader, loud] = [new DatagramCipher(keys), new DatagramCipher(keys)]
+  const packet = Buffer.from('news')
+  const fromNewSender = () => new DatagramCipher(keys).seal(packet)
+  const [fromLoud, fromQuiet] = [loud.seal(packet), fromNewSender()]
+  for (const sealed of [fromLoud, fromQuiet, loud.seal(packet)]) {
+    expect(reader.open(sealed)).toEqual(packet)
+  }
+  for (let senders = 2; senders < 4_096; senders++) reader.open(fromNewSender())
+  expect(reader.open(fromQuiet)).toBeUndefined()
+  reader.open(fromNewSender())
+  expect(reader.open(fromLoud)).toBeUndefined()
+  expect(reader.open(fromQuiet)).toEqual(packet)
+})
+
+test('DatagramCipher: each node, including the sender, accepts an encrypted packet exactly once', () => {
+  const keys = new KeyRing(['s3cret'])
+  const [sender, first, second] = [1, 2, 3].map(() => new DatagramCipher(keys)) as [
+    DatagramCipher,
+    DatagramCipher,
+    DatagramCipher,
+  ]
+  const packet = Buffer.from('news')
+  const sealed = sender.seal(packet)
+  expect(first.open(sealed)).toEqual(packet)
+  expect(second.open(sealed)).toEqual(packet)
+  expect(first.open(sealed)).toBeUndefined()
+  expect(sender.open(sealed)).toEqual(packet)
+  expect(sender.open(sealed)).toBeUndefined()
+  expect([first.replays, second.replays, sender.replays]).toEqual([1, 0, 1])
+})
+
+test('DatagramCipher: a forged datagram does not block the real one', () => {
+  const keys = new KeyRing(['s3cret'])
+  const sender = new DatagramCipher(keys)
+  const reader = new DatagramCipher(keys)
+  const sealed = sender.seal(Buffer.from('news'))
+  const forged = Buffer.from(sealed)
+  forged[forged.length - 1] = (forged.at(-1) as number) ^ 1
+  expect(reader.open(forged)).toBeUndefined()
+  expect(reader.replays).toBe(0)
+  expect(reader.open(sealed)).toEqual(Buffer.from('news'))
+})

@@ -1,0 +1,153 @@
+import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto'
+import { BoundedMap } from '../../std/bounded-map.ts'
+import type { ClusterKey, KeyRing } from './key-ring.ts'
+
+const ALGORITHM = 'aes-256-gcm'
+const KEY_ID_BYTES = 8
+const NONCE_BYTES = 12
+const NONCE_PREFIX_BYTES = 6
+const COUNTER_BYTES = NONCE_BYTES - NONCE_PREFIX_BYTES
+const TAG_BYTES = 16
+
+/**
+ * The anti-replay window size. A datagram this far or further behind the highest counter is
+ * rejected.
+ */
+const WINDOW_SIZE = 1_024
+/** The maximum number of senders with a replay window. Only authenticated senders get one. */
+const SENDERS_MAX = 4_096
+
+/** The bytes that encryption adds to a packet. */
+export const ENCRYPTION_OVERHEAD_BYTES = KEY_ID_BYTES + NONCE_BYTES + TAG_BYTES
+
+/**
+ * Encrypts and authenticates datagrams with the cluster keys (AES-256-GCM, NIST SP 800-38D):
+ *
+ *      0        8                        20                      n-16      n
+ *     ┌────────┬────────────┬───────────┬───────────────────────┬─────────┐
+ *     │ key id │ process    │ counter   │ ciphertext            │ tag     │
+ *     └────────┴────────────┴───────────┴───────────────────────┴─────────┘
+ *               ╰─────── nonce ────────╯
+ *
+ * A nonce must never be reused with the same key, and all nodes share the key. Each process
+ * therefore picks the first half of its nonces at random and uses a counter for the second half.
+ *
+ * The counter also provides replay protection: a receiver accepts each datagram at most once.
+ * Counters are kept only in memory, so a captured datagram can be replayed after a restart. The
+ * gossip core limits the impact with expiring address proofs (`gossip/address-proof.ts`).
+ *
+ * A process also decrypts its own datagrams, because gossip uses them to detect addresses that loop
+ * back to the local node.
+ */
+export class DatagramCipher {
+  private readonly keys: KeyRing
+  private readonly noncePrefix = randomBytes(NONCE_PREFIX_BYTES)
+  /**
+   * The replay window of each sending process. The least recently active sender is evicted first.
+   */
+  private readonly windows = new BoundedMap<string, ReplayWindow>(SENDERS_MAX)
+  private counter = 0
+  /** The number of datagrams rejected as duplicates or as too old for the replay window. */
+  replays = 0
+
+  constructor(keys: KeyRing) {
+    this.keys = keys
+  }
+
+  seal(packet: Uint8Array): Buffer {
+    const { id, packetKey } = this.keys.current
+    const nonce = Buffer.alloc(NONCE_BYTES)
+    this.noncePrefix.copy(nonce)
+    nonce.writeUIntBE(this.counter, NONCE_PREFIX_BYTES, COUNTER_BYTES)
+    this.counter += 1
+    const cipher = createCipheriv(ALGORITHM, packetKey, nonce).setAAD(id)
+    return Buffer.concat([id, nonce, cipher.update(packet), cipher.final(), cipher.getAuthTag()])
+  }
+
+  /**
+   * Decrypts a datagram. Returns undefined if it is a replay, was tampered with, or uses an unknown
+   * key.
+   */
+  open(sealed: Buffer): Buffer | undefined {
+    if (sealed.length < ENCRYPTION_OVERHEAD_BYTES) return undefined
+    const id = sealed.subarray(0, KEY_ID_BYTES)
+    const key = this.keys.find(id)
+    if (key === undefined) return undefined
+    const nonce = sealed.subarray(KEY_ID_BYTES, KEY_ID_BYTES + NONCE_BYTES)
+    const sender = nonce.toString('latin1', 0, NONCE_PREFIX_BYTES)
+    const counter = nonce.readUIntBE(NONCE_PREFIX_BYTES, COUNTER_BYTES)
+    // Check before decrypting, so that rejecting a replay is as cheap as sending it.
+    if (this.windows.get(sender)?.isFresh(counter) === false) {
+      this.replays += 1
+      return undefined
+    }
+    const packet = decrypt(sealed, key)
+    // Record the counter only after authentication, or a forged datagram could block the real one.
+    if (packet !== undefined) this.recordCounter(sender, counter)
+    return packet
+  }
+
+  private recordCounter(sender: string, counter: number): void {
+    const window = this.windows.get(sender) ?? new ReplayWindow()
+    window.accept(counter)
+    this.windows.delete(sender)
+    this.windows.set(sender, window)
+  }
+}
+
+/**
+ * Tracks which counters have been accepted from one sender, so that none is accepted twice. This is
+ * the sliding anti-replay window of RFC 4303 §3.4.3:
+ *
+ *      too old: refused │ one bit each: seen or not │ new: accepted
+ *     ──────────────────┼───────────────────────────┼──────────────▶ counter
+ *               highest − WINDOW                 highest
+ */
+export class ReplayWindow {
+  private highest = -1
+  /** A bitmap in which bit `counter % WINDOW_SIZE` is set if that counter was accepted. */
+  private readonly seen = new Uint32Array(WINDOW_SIZE / 32)
+
+  isFresh(counter: number): boolean {
+    if (counter > this.highest) return true
+    return (
+      counter > this.highest - WINDOW_SIZE && (this.getWord(counter) & getBitMask(counter)) === 0
+    )
+  }
+
+  accept(counter: number): void {
+    // Slide the window, clearing bits left over from the previous wraparound.
+    if (counter - this.highest >= WINDOW_SIZE) this.seen.fill(0)
+    else for (let next = this.highest + 1; next < counter; next++) this.clearBit(next)
+    this.highest = Math.max(this.highest, counter)
+    this.seen[getWordIndex(counter)] = this.getWord(counter) | getBitMask(counter)
+  }
+
+  private clearBit(counter: number): void {
+    this.seen[getWordIndex(counter)] = this.getWord(counter) & ~getBitMask(counter)
+  }
+
+  private getWord(counter: number): number {
+    return this.seen[getWordIndex(counter)] as number
+  }
+}
+
+function getWordIndex(counter: number): number {
+  return Math.floor((counter % WINDOW_SIZE) / 32)
+}
+
+function getBitMask(counter: number): number {
+  return 1 << (counter % 32)
+}
+
+function decrypt(sealed: Buffer, { id, packetKey }: ClusterKey): Buffer | undefined {
+  const nonce = sealed.subarray(KEY_ID_BYTES, KEY_ID_BYTES + NONCE_BYTES)
+  const decipher = createDecipheriv(ALGORITHM, packetKey, nonce)
+  decipher.setAAD(id).setAuthTag(sealed.subarray(-TAG_BYTES))
+  const plaintext = decipher.update(sealed.subarray(KEY_ID_BYTES + NONCE_BYTES, -TAG_BYTES))
+  try {
+    return Buffer.concat([plaintext, decipher.final()])
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,96 @@
+import { expect, test } from 'vitest'
+import { ClusterTable } from '../../cluster/cluster-table.ts'
+import { PROXY_ADDRESS_KEY, RECORDS_KEY } from '../../cluster/node.ts'
+import { ClusterState } from '../../gossip/cluster-state.ts'
+import { DEFAULT_GOSSIP } from '../../gossip/config.ts'
+import type { DigestEntry } from '../../gossip/digest.ts'
+import { ADDRESS_KEY } from '../../gossip/entry.ts'
+import { LocalNode } from '../../gossip/local-node.ts'
+import { InitialSync } from './initial-sync.ts'
+
+const ADDRESS = '10.0.0.2:8003'
+const SERVING = { [RECORDS_KEY]: 'digest 1', [PROXY_ADDRESS_KEY]: '10.0.0.2:8000' }
+
+/** Sets up the local node and a peer `n2` that has gossiped these keys. */
+class Scene {
+  /** The probe response of the process at the address. */
+  sender: DigestEntry = {
+    id: 'n2',
+    generation: 5,
+    life: 0,
+    heartbeat: 9,
+    liveness: 'alive',
+    version: 1,
+  }
+  others: DigestEntry[] = []
+  catchUp = async (): Promise<void> => {}
+  readonly table = new ClusterTable('n1', { random: Math.random, inFlight: () => 0 })
+  readonly cluster: ClusterState
+
+  constructor(keys: Record<string, string>) {
+    const config = { ...DEFAULT_GOSSIP, address: '10.0.0.1:8003', generation: 1, join: [] }
+    this.cluster = new ClusterState(new LocalNode('n1', config, Math.random), config, () => {})
+    this.gossip()
+    this.table.addNode('n2', ADDRESS, 0)
+    for (const [key, value] of Object.entries(keys)) this.table.upsertKey('n2', key, value, 0)
+  }
+
+  gossip(): void {
+    const entries = [{ key: ADDRESS_KEY, value: ADDRESS, version: 1, deleted: false }]
+    const delta = { from: 0, to: 1, gcWatermark: 0, entries }
+    this.cluster.applyNodeDelta({ digestEntry: this.sender, delta }, 0)
+  }
+
+  async visit(): Promise<string> {
+    return new InitialSync({
+      cluster: this.cluster,
+      table: this.table,
+      probe: async () => ({ sender: this.sender, nodes: [this.sender, ...this.others] }),
+      catchUp: async () => this.catchUp(),
+      sleep: async () => {},
+    }).syncFrom(ADDRESS)
+  }
+}
+
+test('InitialSync: treats a peer as serving once it has published its proxy address', async () => {
+  expect(await new Scene(SERVING).visit()).toBe('serving')
+  expect(await new Scene({ [RECORDS_KEY]: 'digest 1' }).visit()).toBe('merged')
+})
+
+test('InitialSync: returns merged for a peer that starts serving during the pull', async () => {
+  const scene = new Scene({ [RECORDS_KEY]: 'digest 1' })
+  scene.catchUp = async () => scene.table.upsertKey('n2', PROXY_ADDRESS_KEY, '10.0.0.2:8000', 0)
+  expect(await scene.visit()).toBe('merged')
+})
+
+test('InitialSync: returns merged for a serving peer that does not replicate records', async () => {
+  expect(await new Scene({ [PROXY_ADDRESS_KEY]: '10.0.0.2:8000' }).visit()).toBe('merged')
+})
+
+test('InitialSync: an unsynced node gets merged from a peer that started after it', async () => {
+  const scene = new Scene(SERVING)
+  scene.table.upsertKey('n1', PROXY_ADDRESS_KEY, '10.0.0.1:8000', 0)
+  expect(await scene.visit()).toBe('merged')
+})
+
+test('InitialSync: waits for the gossip keys of the peer and of every node that it knows', async () => {
+  const [behind, unaware] = [new Scene(SERVING), new Scene(SERVING)]
+  behind.sender = { ...behind.sender, version: 2 }
+  unaware.others = [{ ...unaware.sender, id: 'n3' }]
+  expect([await behind.visit(), await unaware.visit()]).toEqual(['pending', 'pending'])
+})
+
+test('InitialSync: returns pending if the records could not be fetched', async () => {
+  const scene = new Scene(SERVING)
+  scene.catchUp = async () => Promise.reject(new Error('timeout'))
+  expect(await scene.visit()).toBe('pending')
+})
+
+test('InitialSync: returns pending if the peer restarts during the pull', async () => {
+  const scene = new Scene(SERVING)
+  scene.catchUp = async () => {
+    scene.sender = { ...scene.sender, generation: 6 }
+    scene.gossip()
+  }
+  expect(await scene.visit()).toBe('pending')
+})

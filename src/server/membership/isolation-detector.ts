@@ -1,0 +1,74 @@
+import type { DigestEntry } from '../../gossip/digest.ts'
+
+/** How often a node that receives no datagrams probes other nodes over TCP. */
+const ROUND_MS = 1_000
+/**
+ * How many new addresses each round probes, in addition to those that responded in the previous
+ * round.
+ */
+const ADDRESSES_PER_ROUND = 3
+/**
+ * How long the node stays marked as isolated after the last evidence of isolation. This also gives
+ * all peers time to become reachable again once datagrams resume.
+ */
+const ISOLATION_TTL_MS = 5_000
+
+/** A probed node's report about itself. */
+type ProbedNode = Pick<DigestEntry, 'id' | 'generation' | 'heartbeat'>
+
+/**
+ * Detects that the local node is *isolated*: other nodes are alive but none of their datagrams
+ * arrive, for example because a firewall drops UDP. An isolated node reports that it is not ready.
+ *
+ * Receiving no datagrams is not enough evidence, because the last surviving node of a cluster
+ * receives none either and must stay ready. The node therefore probes other addresses over TCP. If
+ * a process's heartbeat increases between two probes, that process is still receiving datagrams, so
+ * the fault is local.
+ *
+ * A node's heartbeat stops while it receives no datagrams. If UDP fails across the whole cluster,
+ * no node finds evidence and all stay ready. A node that is also cut off over TCP stays ready too.
+ */
+export class IsolationDetector {
+  /** The addresses that responded in the last round, which the next round probes again. */
+  private responsiveAddresses = new Set<string>()
+  private readonly lastResponses = new Map<string, ProbedNode>()
+  private nextRoundMs = 0
+  private nextIndex = 0
+  private isolatedUntilMs = Number.NEGATIVE_INFINITY
+
+  isIsolated(nowMs: number): boolean {
+    return nowMs < this.isolatedUntilMs
+  }
+
+  /** Records that datagrams are arriving, and discards earlier probe results as stale. */
+  recordTraffic(): void {
+    this.lastResponses.clear()
+  }
+
+  /** Returns the addresses to probe now. Call this while no datagrams are arriving. */
+  getDueProbes(getAddresses: () => readonly string[], nowMs: number): string[] {
+    if (nowMs < this.nextRoundMs) return []
+    this.nextRoundMs = nowMs + ROUND_MS
+    const addresses = getAddresses()
+    const start = this.nextIndex % Math.max(1, addresses.length)
+    this.nextIndex = start + ADDRESSES_PER_ROUND
+    const candidates = new Set([
+      ...this.responsiveAddresses,
+      ...addresses.slice(start),
+      ...addresses,
+    ])
+    const count = this.responsiveAddresses.size + ADDRESSES_PER_ROUND
+    this.responsiveAddresses = new Set()
+    return [...candidates].slice(0, count)
+  }
+
+  /** Records the response to a probe. */
+  recordResponse(address: string, response: ProbedNode, nowMs: number): void {
+    const last = this.lastResponses.get(address)
+    this.lastResponses.set(address, response)
+    if (this.responsiveAddresses.size < ADDRESSES_PER_ROUND) this.responsiveAddresses.add(address)
+    const isSameProcess = last?.id === response.id && last.generation === response.generation
+    if (isSameProcess && response.heartbeat > last.heartbeat)
+      this.isolatedUntilMs = nowMs + ISOLATION_TTL_MS
+  }
+}

@@ -1,0 +1,52 @@
+import { isIPv6 } from 'node:net'
+import { CidrSet } from '../../net/limits/cidr-set.ts'
+import { formatHostPort, parseHostPort, type HostPort } from '../../std/host-port.ts'
+import { SYSTEM_NETWORK } from './host-network.ts'
+import { isWildcardAddress, supportsIpFamily } from './node-address.ts'
+
+/** Loopback addresses, and those that mean "this host" (RFC 6890 §2.2.2). */
+const LOOPBACK = ['127.0.0.0/8', '0.0.0.0', '::1', '::']
+
+/** The bind and advertise addresses of the local gossip port. */
+export interface GossipAddresses {
+  /** The listen address. An empty host means all interfaces. */
+  readonly bound: HostPort
+  /** The address advertised to other nodes. */
+  readonly advertised: HostPort
+}
+
+/**
+ * Recognizes addresses that refer to the local gossip port, so that the node does not try to join
+ * itself. It cannot recognize an address that NAT or a load balancer maps back to this node. Gossip
+ * detects those (see the `reflected` event in gossip/events.ts).
+ */
+export class LocalAddresses {
+  private readonly addresses: GossipAddresses
+  private readonly hosts: CidrSet
+
+  constructor(addresses: GossipAddresses, hosts = SYSTEM_NETWORK.interfaces()) {
+    this.addresses = addresses
+    const { host } = addresses.bound
+    this.hosts = new CidrSet(isWildcardAddress(host) ? [...LOOPBACK, ...hosts] : [host])
+  }
+
+  /** Whether a datagram to this address reaches this node's gossip port. */
+  includes(address: string): boolean {
+    const { bound, advertised } = this.addresses
+    if (address === formatHostPort(advertised)) return true
+    const parsed = parseHostPort(address)
+    return parsed?.port === bound.port && this.hosts.includes(parsed.host)
+  }
+
+  /**
+   * Selects which resolved addresses of a join hostname to contact: those in the advertised IP
+   * family if there are any, otherwise all that the port can reach. A dual-stack hostname lists
+   * each node twice, and a firewall may drop the family that the nodes do not advertise.
+   */
+  selectUsable(resolved: readonly HostPort[]): readonly HostPort[] {
+    const { bound, advertised } = this.addresses
+    const supported = resolved.filter(({ host }) => supportsIpFamily(bound.host, host))
+    const sameFamily = supported.filter(({ host }) => isIPv6(host) === isIPv6(advertised.host))
+    return sameFamily.length > 0 ? sameFamily : supported
+  }
+}

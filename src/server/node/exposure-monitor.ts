@@ -1,0 +1,67 @@
+import type { Logger } from '../../log/logger.ts'
+import { oncePerMicrotask } from '../../net/loop/once-per-microtask.ts'
+import type { AccessRules } from '../access/rules/access-rules.ts'
+import type { GossipPort } from '../membership/gossip-port.ts'
+import type { ServerConfig } from '../settings.ts'
+import type { TenantDirectory } from '../tenants/tenant-directory.ts'
+import { gossipBypassesAuth, exposureWarnings, type PortSettings } from './port-exposure.ts'
+
+interface ExposureMonitorDeps {
+  readonly accessRules: AccessRules
+  readonly tenants: TenantDirectory
+  readonly gossipPort: Pick<GossipPort, 'setClosed'>
+}
+
+/**
+ * Re-evaluates how the ports are protected, closing or opening the gossip port and logging warnings
+ * as needed. Protection can change on a reload, and whenever an access rule or tenant is written at
+ * runtime. Every process runs a monitor, because workers hold the relay sessions.
+ */
+export class ExposureMonitor {
+  private config: ServerConfig
+  private readonly deps: ExposureMonitorDeps
+  private logger: Logger | undefined
+  /** The active warnings that have already been logged. */
+  private loggedWarnings: ReadonlySet<string> = new Set()
+
+  constructor(config: ServerConfig, deps: ExposureMonitorDeps) {
+    this.config = config
+    this.deps = deps
+    deps.accessRules.watch(() => this.reevaluate())
+    deps.tenants.watch(oncePerMicrotask(() => this.reevaluate()))
+    this.reevaluate()
+  }
+
+  /**
+   * The effective settings plus the rules and tenants created at runtime. All reports on port
+   * exposure are based on this value.
+   */
+  get settings(): ServerConfig & PortSettings {
+    const { accessRules, tenants } = this.deps
+    return {
+      ...this.config,
+      runtime: { rules: accessRules.runtimeRules, hasTenants: tenants.hasRuntimeTenants },
+    }
+  }
+
+  reload(config: ServerConfig): void {
+    this.config = config
+    this.reevaluate()
+  }
+
+  /** Logs the current warnings and enables logging of new ones. */
+  startLogging(logger: Logger): void {
+    this.logger = logger
+    this.reevaluate()
+  }
+
+  private reevaluate(): void {
+    const { settings, logger } = this
+    this.deps.gossipPort.setClosed(gossipBypassesAuth(settings))
+    if (logger === undefined) return
+    const warnings = [...exposureWarnings(settings)]
+    for (const { text, ...logFields } of warnings)
+      if (!this.loggedWarnings.has(text)) logger.warn(text, logFields)
+    this.loggedWarnings = new Set(warnings.map(({ text }) => text))
+  }
+}

@@ -1,0 +1,383 @@
+import { type ClusterNode, LATER_RECORDS_KEY, RECORDS_KEY } from '../../cluster/node.ts'
+import type { Logger } from '../../log/logger.ts'
+import { describeError } from '../../std/errors.ts'
+import { shapeValidator } from '../../std/shape.ts'
+import { defineCall, noBody, type Calls, handler } from '../rpc/call.ts'
+import { type MissingNode, gather } from '../rpc/gather.ts'
+import { readPages } from '../rpc/peer-pages.ts'
+import type { Timers } from '../../net/loop/timers.ts'
+import { type History, getHistoryAsOf, isWitness, mayBeDeleted, parseHistory } from './history.ts'
+import { type RecordPage, EMPTY_DIGEST, TOMBSTONE_TTL_MS } from './record-set.ts'
+import { type SharedRecord, formatRecordId, isNewerThan, LEGACY_KINDS } from './record.ts'
+import type { Replica } from './replica.ts'
+
+/**
+ * After this many ticks with a different digest, pull from a peer even if its highest counter is
+ * not ahead. It may hold older writes from a partition, or records of the later kinds.
+ */
+const MISMATCH_TICKS = 8
+/**
+ * The timeout for RPCs that carry many records. A node that receives 1,000 tenants has to parse
+ * each one.
+ */
+const BATCH_TIMEOUT_MS = 10_000
+/** How long to wait for a 0.2.0 node to pull records that no other node has received. */
+const FETCH_WAIT_MS = 3_000
+const FETCH_CHECK_MS = 50
+
+interface PullRequest {
+  readonly buckets: readonly unknown[]
+  readonly firstBucket: number
+  readonly after?: string | undefined
+  /** The caller's current time. Nodes before 0.4.0 do not send it. */
+  readonly nowMs?: number | undefined
+}
+
+interface PulledPage extends RecordPage {
+  /** 0.2.0 nodes send no history, only `isStale`. */
+  readonly history?: History
+  /** Whether the history contains an absence. */
+  readonly isStale: boolean
+  /** Whether the node has completed `RecordStore.finishStartup`. 0.2.0 nodes do not send it. */
+  readonly isInformed?: boolean
+}
+
+/** Requests the records in the buckets whose digests differ from `buckets`. */
+const PULL_CALL = defineCall<PullRequest, PulledPage>({
+  name: 'records.pull',
+  parse: shapeValidator({
+    buckets: 'list',
+    firstBucket: 'integer',
+    after: 'text?',
+    nowMs: 'integer?',
+  }),
+  needsSecret: true,
+  merge: 'primary',
+})
+
+/** Sends newly written records to a peer. */
+const PUSH_CALL = defineCall<
+  { readonly records: readonly unknown[] },
+  { readonly isSaved: boolean; readonly isEnforced: boolean }
+>({
+  name: 'records.push',
+  parse: shapeValidator({ records: 'list' }),
+  needsSecret: true,
+  merge: 'primary',
+})
+
+/** Asks a peer to pull from the caller now, because the caller is about to shut down. */
+const HAND_OVER_CALL = defineCall<null, void>({
+  name: 'records.hand-over',
+  parse: noBody,
+  needsSecret: true,
+  merge: 'primary',
+})
+
+/** The dependencies that replication needs to discover and call peers. */
+export interface ReplicationOptions {
+  readonly nodeId: string
+  readonly calls: Calls
+  readonly nodes: () => Iterable<ClusterNode>
+  /** Publishes a digest under a gossip key. */
+  readonly advertise: (key: string, digest: string) => void
+  readonly timers: Pick<Timers, 'nowMs' | 'dateMs' | 'wait'>
+  readonly logger: Logger
+}
+
+/** The result of pushing a write to all peers. */
+interface PushResult {
+  /** Whether at least one peer has persisted the write. */
+  readonly isSaved: boolean
+  readonly missing: readonly MissingNode[]
+}
+
+/**
+ * Replicates records between nodes. A write is pushed to every reachable node immediately. Pushes
+ * are not retried. Instead, each node gossips a digest of its records and pulls from the nodes
+ * whose digests differ (anti-entropy):
+ *
+ *     write ── records.push ──▶ other nodes
+ *     digest ──── gossip ─────▶ other nodes ── records.pull ──▶ this node
+ *
+ * A node that was down or partitioned therefore catches up within seconds of reaching any node that
+ * has the write. Until then it serves with the records that it has. If both sides of a partition
+ * changed a record, the newer version wins and the other is lost. A write is also lost if every
+ * node that holds it crashes before it reaches a disk or the database.
+ *
+ * 0.2.0 nodes, called *legacy* nodes here, accept no pushes and pull only the legacy kinds.
+ */
+export class RecordReplicator {
+  readonly handlers = [
+    handler(PULL_CALL, ({ buckets, firstBucket, after, nowMs }) => {
+      const history = this.replica.history.current
+      const page = this.replica.set.getDiffPage(buckets, firstBucket, after, nowMs)
+      const isInformed = this.replica.hasFinishedStartup
+      return { ...page, history, isStale: history.absence !== undefined, isInformed }
+    }),
+    handler(PUSH_CALL, async ({ records: incoming }) => {
+      const { replica } = this
+      const records = incoming.flatMap((record) => replica.parse(record) ?? [])
+      if (records.length < incoming.length) throw new Error('the record is malformed')
+      const isSaved = await replica.merge(records)
+      const isMissing = (record: SharedRecord) =>
+        isNewerThan(record, replica.set.latest(record.kind, record.key))
+      if (records.some(isMissing)) throw new Error('the node has not taken it')
+      const isExpired = ({ expiresAtMs = Infinity }: SharedRecord) =>
+        expiresAtMs <= this.options.timers.dateMs()
+      const fault = records.some(isExpired) ? replica.clock.fault : undefined
+      if (fault !== undefined) throw new Error(`it takes the change for ended: ${fault.text}`)
+      return { isSaved, isEnforced: records.every(({ kind }) => replica.kinds.has(kind)) }
+    }),
+    handler(HAND_OVER_CALL, async (_, { nodeId }) => void (await this.pull(nodeId))),
+  ]
+  private readonly options: ReplicationOptions
+  private readonly replica: Replica
+  /** The peers that `tick` is currently pulling from. */
+  private readonly pulls = new Set<string>()
+  /**
+   * For each peer, the number of consecutive ticks in which its digest differed from the local one.
+   */
+  private mismatchTicks = new Map<string, number>()
+  private readonly advertised = new Map([[LATER_RECORDS_KEY, '']])
+
+  constructor(options: ReplicationOptions, replica: Replica) {
+    this.options = options
+    this.replica = replica
+  }
+
+  /** Returns the reachable peers. */
+  peers(): ClusterNode[] {
+    return this.getKnownPeers().filter(({ status }) => status === 'reachable')
+  }
+
+  /** Gossips the digests that have changed. The `records` key also carries the highest counter. */
+  advertise(): void {
+    const { digest, laterDigest, highestCounter } = this.replica.set
+    // Publish the later kinds first, so that a peer that has received the second key has both.
+    const keys = { [LATER_RECORDS_KEY]: laterDigest, [RECORDS_KEY]: `${digest} ${highestCounter}` }
+    for (const [key, value] of Object.entries(keys)) {
+      if (this.advertised.get(key) !== value) this.options.advertise(key, value)
+      this.advertised.set(key, value)
+    }
+  }
+
+  /**
+   * Pulls from peers that have newer records, or whose digests have differed for a while. Matching
+   * digests count as a sync, unless this node was out of sync, in which case it needs the peer's
+   * history.
+   */
+  tick(): void {
+    const { set, history } = this.replica
+    const { isInSync } = history
+    const previousTicks = this.mismatchTicks
+    this.mismatchTicks = new Map()
+    const peers = this.peers().filter(({ records }) => records !== '')
+    if (isInSync && peers.some((node) => this.isInSyncWith(node)))
+      history.recordSync(history.current)
+    for (const { id, records } of peers.filter((node) => !isInSync || this.differsFrom(node))) {
+      const count = (previousTicks.get(id) ?? 0) + 1
+      this.mismatchTicks.set(id, count)
+      const isNewer = Number(records.split(' ')[1]) > set.highestCounter
+      const isDue = isNewer || count % MISMATCH_TICKS === 0 || (!isInSync && count === 1)
+      if (isDue && !this.pulls.has(id)) void this.tryPull(id)
+    }
+  }
+
+  /**
+   * Merges all of a peer's current records, and resolves with whether that peer has finished
+   * starting. If either node is a witness of the other's absence (see history.ts), records from
+   * before the absence survive only if the witness has them. Rejects without merging anything if an
+   * RPC fails or the local history changes during the pull.
+   */
+  async pull(nodeId: string): Promise<boolean> {
+    const { replica } = this
+    // Sample the peer's clock too, so that detecting an absence does not depend on a single clock.
+    const [differences] = await Promise.all([
+      this.fetch(nodeId, replica.set.bucketDigests()),
+      replica.clock.samplePeer(nodeId),
+    ])
+    // Finding the records that a witness lacks requires its full set, not only the differences.
+    const needsFullSet = isWitness(
+      getHistoryAsOf(differences.history, replica.history.nowMs),
+      replica.history.current,
+    )
+    const remote = needsFullSet ? await this.fetch(nodeId, []) : differences
+    const { nowMs, current: local } = replica.history
+    const history = getHistoryAsOf(remote.history, nowMs)
+    let { records } = remote
+    if (isWitness(local, history)) {
+      const isMissing = ({ kind, key }: SharedRecord) => replica.set.latest(kind, key) === undefined
+      const histories = { absent: history, witness: local }
+      records = records.filter(
+        (incoming) => !isMissing(incoming) || !mayBeDeleted(incoming, histories, nowMs),
+      )
+    }
+    if (isWitness(history, local)) {
+      if (!needsFullSet) throw new Error('the history has changed meanwhile')
+      const ids = new Set(records.map(formatRecordId))
+      const histories = { absent: local, witness: history }
+      const candidates = [...replica.set.all()].filter((record) =>
+        mayBeDeleted(record, histories, nowMs),
+      )
+      replica.drop(candidates.filter((record) => !ids.has(formatRecordId(record))))
+    }
+    replica.history.recordSync(history)
+    await replica.merge(records.map((incoming) => replica.set.renewIfLate(incoming, nowMs)))
+    return remote.isInformed
+  }
+
+  /**
+   * Sends records to every reachable peer and reports which nodes are missing them. Never rejects.
+   */
+  async push(records: readonly SharedRecord[]): Promise<PushResult> {
+    if (records.length === 0) return { isSaved: false, missing: [] }
+    const timeoutMs = records.length > 1 ? BATCH_TIMEOUT_MS : undefined
+    const targets = this.pushTargets()
+    const missing: MissingNode[] = []
+    let isSaved = false
+    let isReceived = false
+    await Promise.all(
+      targets.map(async (id) => {
+        try {
+          const response = await this.options.calls.call(id, PUSH_CALL, { records }, timeoutMs)
+          isReceived = true
+          isSaved ||= response.isSaved
+          if (!response.isEnforced) missing.push({ id, error: CANNOT_ENFORCE_MESSAGE })
+        } catch (error) {
+          missing.push({ id, error: describeError(error) })
+        }
+      }),
+    )
+    const isLegacyKind = records.every(({ kind }) => LEGACY_KINDS.includes(kind))
+    if (!isReceived && isLegacyKind) await this.waitForLegacyPull()
+    for (const node of this.getKnownPeers().filter(({ id }) => !targets.includes(id))) {
+      const error = this.describeMissing(node, isLegacyKind)
+      if (error !== undefined) missing.push({ id: node.id, error })
+    }
+    return { isSaved, missing: missing.sort((a, b) => (a.id < b.id ? -1 : 1)) }
+  }
+
+  /**
+   * Asks peers to pull from this node before it shuts down, so that writes held only here are not
+   * lost. This is best effort: it also resolves if no peer responds in time.
+   */
+  async handOver(): Promise<void> {
+    if (this.replica.set.digest === EMPTY_DIGEST && this.replica.set.laterDigest === '') return
+    const { results } = await gather(this.options.calls, this.pushTargets(), HAND_OVER_CALL, null)
+    if (results.length === 0) await this.waitForLegacyPull()
+  }
+
+  /** Returns all peers except those that have left. */
+  private getKnownPeers(): ClusterNode[] {
+    const { nodeId, nodes } = this.options
+    return [...nodes()].filter(({ id, status }) => id !== nodeId && status !== 'left')
+  }
+
+  /** Returns the IDs of the reachable peers that accept pushes. */
+  private pushTargets(): string[] {
+    return this.peers().flatMap(({ id, features }) => (features.has('takes-records') ? id : []))
+  }
+
+  /**
+   * Explains why a node that was not pushed to is missing the write. Returns undefined if it has
+   * pulled it.
+   */
+  private describeMissing(node: ClusterNode, isLegacyKind: boolean): string | undefined {
+    if (node.status !== 'reachable') return `node ${node.id} is not in reach`
+    if (!isLegacyKind && isLegacy(node)) return CANNOT_ENFORCE_MESSAGE
+    return isLegacyKind && this.hasSameDigest(node)
+      ? undefined
+      : 'it has not fetched the change yet'
+  }
+
+  /** Waits up to FETCH_WAIT_MS for a legacy node to pull this node's records. */
+  private async waitForLegacyPull(): Promise<void> {
+    for (let waitedMs = 0; waitedMs < FETCH_WAIT_MS; waitedMs += FETCH_CHECK_MS) {
+      const legacy = this.peers().filter(isLegacy)
+      if (legacy.length === 0 || legacy.some((node) => this.hasSameDigest(node))) return
+      await this.options.timers.wait(FETCH_CHECK_MS)
+    }
+  }
+
+  /**
+   * Compares only the digest and ignores the counter after it. Nodes with identical records can
+   * have different counters, because the counter outlives the record that set it.
+   */
+  private hasSameDigest({ records }: ClusterNode): boolean {
+    return records.startsWith(`${this.replica.set.digest} `)
+  }
+
+  /**
+   * Whether the peer holds the same versions as this node, for all kinds that its release supports.
+   */
+  private isInSyncWith(node: ClusterNode): boolean {
+    const hasLater = isLegacy(node) || node.laterRecords === this.replica.set.laterDigest
+    return hasLater && this.hasSameDigest(node)
+  }
+
+  /**
+   * Whether the peer may have records that this node is missing. An empty digest for the later
+   * kinds means that the peer has none, so there is nothing to pull even if this node has some.
+   */
+  private differsFrom(node: ClusterNode): boolean {
+    if (!this.hasSameDigest(node)) return true
+    return node.laterRecords !== '' && node.laterRecords !== this.replica.set.laterDigest
+  }
+
+  private async tryPull(nodeId: string): Promise<void> {
+    this.pulls.add(nodeId)
+    try {
+      await this.pull(nodeId)
+    } catch (error) {
+      const logFields = { 'node-id': nodeId, reason: describeError(error) }
+      this.options.logger.debug('shared records not fetched', logFields)
+    } finally {
+      this.pulls.delete(nodeId)
+    }
+  }
+
+  /** Fetches the records in the buckets that differ from `buckets`, skipping malformed ones. */
+  private async fetch(nodeId: string, buckets: readonly string[]): Promise<FetchResult> {
+    const { nowMs } = this.replica.history
+    const pages = await readPages(this.options.calls, nodeId, PULL_CALL, {
+      first: { buckets, firstBucket: 0, after: '', nowMs },
+      next: ({ nextBucket, after = '' }) =>
+        nextBucket === undefined ? undefined : { buckets, firstBucket: nextBucket, after, nowMs },
+      timeoutMs: BATCH_TIMEOUT_MS,
+    })
+    const records = pages.flatMap((page) =>
+      page.records.flatMap((incoming) => this.replica.parse(incoming) ?? []),
+    )
+    // Use the history from the first page. If the peer syncs with a witness between pages, its
+    // newer history would mark records from earlier pages as trusted although it has since dropped
+    // them.
+    const { history: rawHistory, isStale, isInformed = false } = pages[0] as PulledPage
+    const history = parseHistory(rawHistory) ?? this.estimateLegacyHistory(nodeId, isStale)
+    return { records, history, isInformed }
+  }
+
+  /**
+   * Estimates the history of a legacy node: as old as the cluster if it has any records, and new
+   * otherwise.
+   */
+  private estimateLegacyHistory(nodeId: string, isStale: boolean): History {
+    const { nowMs } = this.replica.history
+    if (isStale) return { sinceMs: 0, absence: { fromMs: nowMs - TOMBSTONE_TTL_MS, toMs: nowMs } }
+    const { records = '' } = this.peers().find(({ id }) => id === nodeId) ?? {}
+    return { sinceMs: records === '' || records.startsWith(EMPTY_DIGEST) ? nowMs : 0 }
+  }
+}
+
+const CANNOT_ENFORCE_MESSAGE = 'it runs an older release, which cannot enforce this'
+
+/** Whether a node uses the 0.2.0 replication protocol. False until its digest has arrived. */
+function isLegacy({ features, records }: ClusterNode): boolean {
+  return records !== '' && !features.has('takes-records')
+}
+
+interface FetchResult {
+  readonly records: readonly SharedRecord[]
+  readonly history: History
+  readonly isInformed: boolean
+}

@@ -1,0 +1,55 @@
+import { expect, test } from 'vitest'
+import { asRouteKey } from '../../cluster/route-key.ts'
+import { RecordingLogger } from '../../../test/support/recording-logger.ts'
+import { EndpointNameWarnings } from './endpoint-name-warnings.ts'
+
+/** The warnings of a node that serves these endpoints. */
+function advice(served: readonly string[] = []) {
+  const logger = new RecordingLogger()
+  const variants = (prefix: string, endpointId: string): string[] =>
+    served
+      .filter((id) => id.startsWith(prefix))
+      .map((id) => id.slice(prefix.length))
+      .filter((id) => id !== endpointId && id.toLowerCase() === endpointId.toLowerCase())
+  return { advice: new EndpointNameWarnings(variants, logger), logger }
+}
+
+test('EndpointNameWarnings: warns once about an id that is not a valid host label', () => {
+  const { advice: names, logger } = advice()
+  for (let i = 0; i < 3; i++) names.registered(asRouteKey('a b'), 'a b', { 'endpoint-id': 'a b' })
+  names.registered(asRouteKey('shop'), 'shop', {})
+  expect(logger.messages).toEqual([
+    'the endpoint id is not a valid host name label: clients must send it in x-piko-endpoint',
+  ])
+})
+
+test('EndpointNameWarnings: warns about an id that differs from others only by case', () => {
+  const { advice: names, logger } = advice(['Shop', 'shop', 'SHOP', 'sHOP', 'shoP'])
+  names.registered(asRouteKey('shop'), 'shop', {})
+  expect(logger.messages).toEqual([
+    'this endpoint differs from Shop, SHOP, sHOP, … by case only: ' +
+      'clients have to name it in x-piko-endpoint',
+  ])
+})
+
+test('EndpointNameWarnings: compares ids only within a tenant', () => {
+  const { advice: names, logger } = advice(['acme\u001fShop', 'shop'])
+  names.registered(asRouteKey('other\u001fshop'), 'shop', {})
+  expect(logger.messages).toEqual([])
+  names.registered(asRouteKey('acme\u001fshop'), 'shop', {})
+  expect(logger.messages.length).toBe(1)
+})
+
+test('EndpointNameWarnings: warns again after the set of reported endpoints overflows', () => {
+  const { advice: names, logger } = advice()
+  for (let i = 0; i <= 1_000; i++) names.registered(asRouteKey(`a ${i}`), `a ${i}`, {})
+  names.registered(asRouteKey('a 0'), 'a 0', {})
+  expect(logger.messages.length).toBe(1_002)
+})
+
+test('EndpointNameWarnings: agents get only the warnings that they cannot detect themselves', () => {
+  const { advice: names } = advice(['Shop'])
+  const text = names.getCaseWarning(asRouteKey('shop'), 'shop')
+  expect(text).toContain('differs from Shop by case only')
+  expect(names.getCaseWarning(asRouteKey('a b'), 'a b')).toBeUndefined()
+})

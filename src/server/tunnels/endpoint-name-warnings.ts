@@ -1,0 +1,58 @@
+import type { RouteKey } from '../../cluster/route-key.ts'
+import type { Logger } from '../../log/logger.ts'
+import { BoundedSet } from '../../std/bounded-map.ts'
+import { isHostLabel, INVALID_HOST_LABEL_WARNING } from '../../std/host-label.ts'
+
+/** The number of already reported endpoints to remember. */
+const WARNED_ENDPOINTS_MAX = 1_000
+
+/** The maximum number of ids listed in one warning. */
+const LISTED_IDS_MAX = 3
+
+/**
+ * Returns the ids of served endpoints that differ from `endpointId` only by case. See ClusterTable.
+ */
+export type CaseVariants = (prefix: string, endpointId: string) => readonly string[]
+
+/**
+ * Warns about endpoint ids that cannot be addressed by host name: those that are not valid DNS
+ * labels, and those that differ from another id only by case. They are not rejected, because the
+ * x-piko-endpoint header can address any id exactly.
+ */
+export class EndpointNameWarnings {
+  private readonly caseVariants: CaseVariants
+  private readonly logger: Logger
+  private readonly warned = new BoundedSet<string>(WARNED_ENDPOINTS_MAX)
+
+  constructor(caseVariants: CaseVariants, logger: Logger) {
+    this.caseVariants = caseVariants
+    this.logger = logger
+  }
+
+  /** Logs any warning for a newly registered endpoint, once per route key. */
+  registered(
+    routeKey: RouteKey,
+    endpointId: string,
+    logFields: Readonly<Record<string, string>>,
+  ): void {
+    const isLabel = isHostLabel(endpointId)
+    const warning = isLabel ? this.getCaseWarning(routeKey, endpointId) : INVALID_HOST_LABEL_WARNING
+    if (warning === undefined || !this.warned.add(routeKey)) return
+    this.logger.warn(warning, logFields)
+  }
+
+  /**
+   * Returns a warning if the endpoint differs from others only by case. Only the node can know
+   * this, whereas the agent detects invalid DNS labels itself.
+   */
+  getCaseWarning(routeKey: RouteKey, endpointId: string): string | undefined {
+    const variants = this.caseVariants(routeKey.slice(0, -endpointId.length), endpointId)
+    if (variants.length === 0) return undefined
+    const shown = variants.slice(0, LISTED_IDS_MAX).join(', ')
+    const more = variants.length > LISTED_IDS_MAX ? ', …' : ''
+    return (
+      `this endpoint differs from ${shown}${more} by case only: clients must select it with ` +
+      'x-piko-endpoint'
+    )
+  }
+}

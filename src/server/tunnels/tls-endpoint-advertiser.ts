@@ -1,0 +1,49 @@
+import { tlsKey } from '../../cluster/node.ts'
+import type { RouteKey } from '../../cluster/route-key.ts'
+import type { EndpointRegistry } from '../upstreams/registry.ts'
+
+export interface TlsEndpointAdvertiserOptions {
+  readonly registry: Pick<EndpointRegistry, 'getUpstreams'>
+  readonly membership: {
+    advertise(key: string, value: string): void
+    withdraw(key: string): void
+  }
+  /**
+   * How long the advertisement outlives the last agent. The agent may be reconnecting, and clients
+   * must not be served the node's certificate in the meantime.
+   */
+  readonly lingerMs: number
+}
+
+/** Advertises the endpoints whose services terminate TLS themselves (`piko agent tls`). */
+export class TlsEndpointAdvertiser {
+  private readonly options: TlsEndpointAdvertiserOptions
+  private readonly advertised = new Set<RouteKey>()
+
+  constructor(options: TlsEndpointAdvertiserOptions) {
+    this.options = options
+  }
+
+  /** Call when the endpoint's local upstreams change. */
+  update(routeKey: RouteKey): void {
+    const { advertised } = this
+    const hasTls = this.hasTls(routeKey)
+    if (hasTls === advertised.has(routeKey)) return
+    if (!hasTls) {
+      setTimeout(() => this.withdraw(routeKey), this.options.lingerMs).unref()
+      return
+    }
+    advertised.add(routeKey)
+    this.options.membership.advertise(tlsKey(routeKey), 'true')
+  }
+
+  private withdraw(routeKey: RouteKey): void {
+    if (this.hasTls(routeKey) || !this.advertised.delete(routeKey)) return
+    this.options.membership.withdraw(tlsKey(routeKey))
+  }
+
+  private hasTls(routeKey: RouteKey): boolean {
+    const upstreams = this.options.registry.getUpstreams(routeKey)
+    return upstreams.some(({ agent }) => agent.features.has('serves-tls'))
+  }
+}

@@ -1,0 +1,49 @@
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { BandwidthLimiter } from './bandwidth-limiter.ts'
+
+beforeEach(() => void vi.useFakeTimers())
+afterEach(() => void vi.useRealTimers())
+
+test("BandwidthLimiter: allows a burst of one second's bytes and refills in one second", () => {
+  const rate = new BandwidthLimiter(1_000)
+  rate.spend(1_000)
+  expect(rate.isOverdrawn).toBe(false)
+  rate.spend(500)
+  expect(rate.isOverdrawn).toBe(true)
+  vi.advanceTimersByTime(500)
+  expect(rate.isOverdrawn).toBe(false)
+  vi.advanceTimersByTime(60_000)
+  rate.spend(1_001)
+  expect(rate.isOverdrawn).toBe(true)
+})
+
+test('BandwidthLimiter: isBehind is true while the balance is overdrawn by more than one second', () => {
+  const rate = new BandwidthLimiter(1_000)
+  rate.spend(3_000)
+  expect(rate.isSaturated).toBe(true)
+  vi.advanceTimersByTime(1_001)
+  expect(rate.isSaturated).toBe(false)
+  rate.spend(1_000)
+  expect(rate.isSaturated).toBe(true)
+  rate.spend(-1_000)
+  expect(rate.isSaturated).toBe(false)
+})
+
+test('BandwidthLimiter: waiting streams resume in order as the balance allows', () => {
+  const rate = new BandwidthLimiter(1_000)
+  rate.spend(2_000)
+  const wentOn: string[] = []
+  const go = (name: string) => () => {
+    wentOn.push(name)
+    rate.spend(500)
+  }
+  for (const name of ['a', 'b', 'c']) rate.wait(go(name))
+  vi.advanceTimersByTime(900)
+  expect(wentOn).toEqual([])
+  vi.advanceTimersByTime(101)
+  expect(wentOn).toEqual(['a'])
+  vi.advanceTimersByTime(501)
+  expect(wentOn).toEqual(['a', 'b'])
+  vi.advanceTimersByTime(501)
+  expect(wentOn).toEqual(['a', 'b', 'c'])
+})

@@ -1,0 +1,195 @@
+import type { Socket } from 'node:net'
+import type { SharedPort } from '../limits/node-limits.ts'
+import type { ConnectionHandoff } from './worker-messages.ts'
+
+/** Maximum number of connections queued for a worker, for example while all workers are down. */
+const QUEUED_MAX = 16_384
+
+/** A worker that connections can be handed to. */
+export interface ConnectionReceiver {
+  take(connection: ConnectionHandoff, socket: Socket): void
+  /** Resolves once the worker has acknowledged all earlier messages. Rejects if it has exited. */
+  roundTrip(): Promise<void>
+}
+
+interface Connection extends ConnectionHandoff {
+  /** Kept until the worker acknowledges the handoff, so that it can be given to another worker. */
+  socket: Socket | undefined
+  /** Called when the connection closes. */
+  onClose: () => void
+}
+
+interface WorkerState {
+  readonly receiver: ConnectionReceiver
+  readonly connections: Map<number, Connection>
+  readonly counts: Record<SharedPort, number>
+  /** The connection being handed off. The next handoff waits until this one is acknowledged. */
+  pendingHandoff: Connection | undefined
+  /** True if the worker gets no new connections. */
+  isLeaving: boolean
+}
+
+/**
+ * Hands each new connection to the worker with the fewest connections on that port. Tunnels are
+ * long-lived, so only least-connections balancing evens out the load after a worker is replaced.
+ *
+ *     accepted ──▶ queued ──▶ handoff in progress ──taken──▶ served ──▶ closed
+ *                     ▲                │
+ *                     └────────────────┘ the worker died or was out of file descriptors
+ *
+ * `node:cluster` would lose connections that are being handed to a worker when it dies, leaving
+ * their clients waiting forever.
+ */
+export class ConnectionDispatcher {
+  private readonly workers = new Map<ConnectionReceiver, WorkerState>()
+  private readonly queue = new Set<Connection>()
+  private lastId = 0
+  private isClosed = false
+
+  /** Queues a connection that this process has accepted but not read from. */
+  readonly accept = (
+    port: SharedPort,
+    socket: Socket,
+    onClose: () => void,
+    tcpPort?: string,
+  ): void => {
+    if (this.isClosed || this.queue.size >= QUEUED_MAX) {
+      socket.destroy()
+      return onClose()
+    }
+    this.queue.add({ id: ++this.lastId, port, tcpPort, socket, onClose })
+    this.dispatchQueued()
+  }
+
+  /** Registers a worker that is ready for connections. */
+  add(receiver: ConnectionReceiver): void {
+    const counts = { proxy: 0, upstream: 0, gossip: 0 }
+    this.workers.set(receiver, {
+      receiver,
+      connections: new Map(),
+      counts,
+      pendingHandoff: undefined,
+      isLeaving: false,
+    })
+    this.dispatchQueued()
+  }
+
+  /** Stops giving new connections to a worker. It keeps its existing ones. */
+  leave(receiver: ConnectionReceiver): void {
+    const worker = this.workers.get(receiver)
+    if (worker !== undefined) worker.isLeaving = true
+  }
+
+  /** Completes a handoff that the worker acknowledged, closing this process's file descriptor. */
+  confirmHandoff(receiver: ConnectionReceiver, id: number): void {
+    const worker = this.workers.get(receiver)
+    const connection = worker?.connections.get(id)
+    if (worker === undefined || connection === undefined) return
+    connection.socket?.destroy()
+    connection.socket = undefined
+    worker.pendingHandoff = undefined
+    this.dispatchQueued()
+  }
+
+  /**
+   * Checks whether the connection being handed to a worker was lost, and if so dispatches it again.
+   * Node.js silently drops a message carrying a socket if the receiver has no free file descriptor.
+   * Without this check, the worker would never get another connection.
+   */
+  async recover(receiver: ConnectionReceiver): Promise<void> {
+    const worker = this.workers.get(receiver)
+    const connection = worker?.pendingHandoff
+    if (worker === undefined || connection === undefined) return
+    try {
+      await receiver.roundTrip()
+    } catch {
+      // The worker has exited, and `remove` will requeue the connection.
+      return
+    }
+    if (worker.pendingHandoff !== connection || !this.workers.has(receiver)) return
+    worker.connections.delete(connection.id)
+    worker.counts[connection.port] -= 1
+    // Queue a copy, so that an earlier `recover` call that is still pending cannot mistake it for
+    // the lost connection.
+    this.queue.add({ ...connection })
+    // Offer the connection to the other workers first.
+    this.dispatchQueued()
+    worker.pendingHandoff = undefined
+    this.dispatchQueued()
+  }
+
+  /**
+   * Handles a proxy port connection that has become a tunnel. It no longer counts toward that
+   * port's limits or drain, but still counts here so that tunnels are spread across the workers.
+   */
+  markAsTunnel(receiver: ConnectionReceiver, id: number): void {
+    const connection = this.workers.get(receiver)?.connections.get(id)
+    if (connection === undefined) return
+    connection.onClose()
+    connection.onClose = () => {}
+  }
+
+  /** Records that some of a worker's connections have closed. */
+  recordClosed(receiver: ConnectionReceiver, ids: readonly number[]): void {
+    const worker = this.workers.get(receiver)
+    for (const id of ids) {
+      const connection = worker?.connections.get(id)
+      if (worker === undefined || connection === undefined) continue
+      worker.connections.delete(id)
+      worker.counts[connection.port] -= 1
+      connection.onClose()
+    }
+  }
+
+  /** Removes a worker that has exited. Unacknowledged connections go to another worker. */
+  remove(receiver: ConnectionReceiver): void {
+    const worker = this.workers.get(receiver)
+    this.workers.delete(receiver)
+    for (const connection of worker?.connections.values() ?? []) {
+      if (connection.socket === undefined) connection.onClose()
+      else this.queue.add(connection)
+    }
+    this.dispatchQueued()
+  }
+
+  /** Closes all queued and future connections. Called when no more workers will start. */
+  close(): void {
+    this.isClosed = true
+    for (const { socket, onClose } of this.queue) {
+      socket?.destroy()
+      onClose()
+    }
+    this.queue.clear()
+  }
+
+  private dispatchQueued(): void {
+    for (const connection of this.queue) {
+      const worker = this.pickWorker(connection.port)
+      if (worker === undefined) return
+      this.queue.delete(connection)
+      this.handOff(connection, worker)
+    }
+  }
+
+  private handOff(connection: Connection, worker: WorkerState): void {
+    const { id, port, tcpPort, socket, onClose } = connection
+    // The client disconnected while the connection was queued.
+    if (socket === undefined || socket.destroyed) return onClose()
+    worker.connections.set(id, connection)
+    worker.counts[port] += 1
+    worker.pendingHandoff = connection
+    // Move the worker to the end of the map, so that ties are broken round-robin.
+    this.workers.delete(worker.receiver)
+    this.workers.set(worker.receiver, worker)
+    worker.receiver.take({ id, port, tcpPort }, socket)
+  }
+
+  private pickWorker(port: SharedPort): WorkerState | undefined {
+    let best: WorkerState | undefined
+    for (const worker of this.workers.values()) {
+      if (worker.pendingHandoff !== undefined || worker.isLeaving) continue
+      if (best === undefined || worker.counts[port] < best.counts[port]) best = worker
+    }
+    return best
+  }
+}

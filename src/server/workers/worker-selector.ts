@@ -1,0 +1,83 @@
+import type { ClusterTable } from '../../cluster/cluster-table.ts'
+import type { ClusterNode } from '../../cluster/node.ts'
+import { hashString, computeScore, hashToUnitInterval } from '../../cluster/rendezvous.ts'
+import type { RouteKey } from '../../cluster/route-key.ts'
+import type { RelayPreamble } from '../relay/preamble.ts'
+import type { EndpointRegistry } from '../upstreams/registry.ts'
+
+interface WorkerSelectorDeps {
+  readonly registry: Pick<EndpointRegistry, 'has' | 'getUpstreams' | 'isEjected'>
+  readonly table: () => ClusterTable
+}
+
+const NO_NODES: ReadonlySet<string> = new Set()
+
+/** Selects which of this node's workers handles a request that another node relayed to this one. */
+export class WorkerSelector {
+  private readonly deps: WorkerSelectorDeps
+
+  constructor(deps: WorkerSelectorDeps) {
+    this.deps = deps
+  }
+
+  /**
+   * Returns the worker to forward the request to, or undefined to handle it here. A request is
+   * forwarded only if this worker has no suitable healthy upstream.
+   */
+  workerFor({ routeKey, pinning, listenerId }: RelayPreamble): ClusterNode | undefined {
+    const { registry } = this.deps
+    const table = this.deps.table()
+    const siblings = table.candidates(routeKey).filter(({ isWorker }) => isWorker)
+    if (siblings.length === 0) return undefined
+    const upstreams = registry.getUpstreams(routeKey)
+    if (listenerId !== undefined) {
+      if (upstreams.some((upstream) => upstream.listenerId === listenerId)) return undefined
+      const target = table.listeners.get(routeKey)?.targets.find(({ id }) => id === listenerId)
+      return target?.nodes.find(({ isWorker }) => isWorker)
+    }
+    const { connectionId } = pinning ?? {}
+    if (connectionId !== undefined) {
+      const local = registry.has(routeKey) ? [table.localNode] : []
+      const chosen = pickWorkerByHash(connectionId, [...siblings, ...local])
+      return chosen === table.localNode ? undefined : chosen
+    }
+    if (
+      upstreams.some(
+        (upstream) => upstream.canOpen && !registry.isEjected(routeKey, upstream.listenerId),
+      )
+    ) {
+      return undefined
+    }
+    const chosen = table.choose(routeKey, performance.now())
+    return chosen?.isWorker === true ? chosen : siblings[0]
+  }
+
+  /**
+   * Returns whether another worker has a healthy upstream, meaning one not known to be failing to
+   * reach its service.
+   */
+  hasHealthyUpstream(routeKey: RouteKey): boolean {
+    const search = { triedNodes: NO_NODES, healthyOnly: true }
+    return this.deps.table().choose(routeKey, performance.now(), search)?.isWorker === true
+  }
+
+  /** Records that none of the worker's upstreams could reach their service. */
+  declined(worker: ClusterNode, routeKey: RouteKey): void {
+    this.deps.table().recordServiceFailure(worker.id, routeKey, performance.now())
+  }
+}
+
+/**
+ * Picks a worker by rendezvous hashing. All requests of a connection-bound login (such as NTLM)
+ * must go to the same worker, because only one agent holds that connection.
+ */
+function pickWorkerByHash(
+  connectionId: string,
+  workers: readonly ClusterNode[],
+): ClusterNode | undefined {
+  const hash = hashString(connectionId)
+  const scored = workers.map((worker) => {
+    return { worker, score: computeScore(hashToUnitInterval(hash, hashString(worker.id)), 1) }
+  })
+  return scored.toSorted((a, b) => b.score - a.score)[0]?.worker
+}

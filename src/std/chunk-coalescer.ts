@@ -1,0 +1,69 @@
+const NO_BYTES = new Uint8Array(0)
+const COALESCED_BYTES_MAX = 1_024
+
+/**
+ * A chunk is a view into a read buffer and retains all of it. It is therefore copied if the buffer
+ * exceeds VIEW_WASTE_FACTOR times the chunk's size plus VIEW_WASTE_BYTES.
+ */
+const VIEW_WASTE_FACTOR = 4
+const VIEW_WASTE_BYTES = 256
+
+/**
+ * Coalesces the small chunks of a byte stream, so that memory and CPU use stay proportional to its
+ * size. Flow control counts only bytes, but each chunk also costs an object and retains its read
+ * buffer.
+ *
+ *     add ─▶ a large chunk, or one of the first small ones ─▶ returned; deliver `flush` first
+ *         └▶ a later small chunk ─▶ buffered ─▶ `flush`, at the latest when `isFull`
+ */
+export class ChunkCoalescer {
+  private readonly smallBytes: number
+  private readonly passThroughMax: number
+  private passThroughCount = 0
+  private buffer = NO_BYTES
+  private length = 0
+
+  /** Chunks below `smallBytes` are small. The first `passThroughMax` of them are not coalesced. */
+  constructor(smallBytes: number, passThroughMax: number) {
+    this.smallBytes = smallBytes
+    this.passThroughMax = passThroughMax
+  }
+
+  /** The bytes waiting for `flush`. */
+  get pendingBytes(): number {
+    return this.length
+  }
+
+  get isFull(): boolean {
+    return this.length + this.smallBytes > COALESCED_BYTES_MAX
+  }
+
+  /**
+   * Either buffers the chunk for `flush`, or returns it (possibly copied) for delivery. A reader
+   * that is keeping up retains nothing, so it gets every chunk unchanged.
+   */
+  add(chunk: Uint8Array, isReaderLagging: boolean): Uint8Array | undefined {
+    if (!isReaderLagging) {
+      this.passThroughCount = 0
+      return chunk
+    }
+    if (chunk.length >= this.smallBytes || ++this.passThroughCount <= this.passThroughMax) {
+      const isWasteful =
+        chunk.buffer.byteLength > VIEW_WASTE_FACTOR * chunk.length + VIEW_WASTE_BYTES
+      return isWasteful ? new Uint8Array(chunk) : chunk
+    }
+    if (this.length === 0) this.buffer = new Uint8Array(COALESCED_BYTES_MAX)
+    this.buffer.set(chunk, this.length)
+    this.length += chunk.length
+    return undefined
+  }
+
+  /** Removes and returns the buffered bytes. */
+  flush(): Uint8Array {
+    if (this.length === 0) return NO_BYTES
+    const bytes = this.buffer.slice(0, this.length)
+    this.buffer = NO_BYTES
+    this.length = 0
+    return bytes
+  }
+}

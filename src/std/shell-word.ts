@@ -1,4 +1,0 @@
-/** Quotes a string as a single word for a POSIX shell. */
-export function shellWord(text: string): string {
-  return /^[\w.:/-]+$/.test(text) ? text : `'${text.replaceAll("'", String.raw`'\''`)}'`
-}

@@ -1,0 +1,48 @@
+/** Proxies close idle connections: nginx and AWS load balancers after 60 s, others after 30 s. */
+const IDLE_MS = 20_000
+
+/**
+ * Pings pile up at a peer that is not reading, and would look like a flood once it resumes. This
+ * many are enough to keep a connection open for more than two hours.
+ */
+const UNANSWERED_MAX = 400
+
+/**
+ * Sends a keep-alive ping whenever a WebSocket has sent nothing for a while. A missing pong is not
+ * an error.
+ */
+export class IdlePinger {
+  private readonly ping: () => void
+  private timer: NodeJS.Timeout
+  private lastSentMs = performance.now()
+  private unanswered = 0
+
+  constructor(ping: () => void) {
+    this.ping = ping
+    this.timer = this.schedule(IDLE_MS)
+  }
+
+  recordSend(): void {
+    this.lastSentMs = performance.now()
+  }
+
+  recordPong(): void {
+    this.unanswered = 0
+  }
+
+  stop(): void {
+    clearTimeout(this.timer)
+  }
+
+  private schedule(delayMs: number): NodeJS.Timeout {
+    return setTimeout(() => this.check(), delayMs).unref()
+  }
+
+  private check(): void {
+    const remainingMs = this.lastSentMs + IDLE_MS - performance.now()
+    this.timer = this.schedule(remainingMs >= 1 ? remainingMs : IDLE_MS)
+    if (remainingMs >= 1 || this.unanswered >= UNANSWERED_MAX) return
+    this.unanswered += 1
+    this.ping()
+  }
+}

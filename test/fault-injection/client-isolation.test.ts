@@ -1,0 +1,76 @@
+import { expect, onTestFinished, test } from 'vitest'
+import { knowsEndpoint, metricOf, startCluster } from '../support/cluster.ts'
+import { frames, FrameType } from '../support/http2-frames.ts'
+import { dialHttp2 } from '../support/http2-wire.ts'
+import { HttpService } from '../support/http-service.ts'
+import { startAgent } from '../support/piko.ts'
+import { http2Head } from '../support/refused-http2-requests.ts'
+
+// Clients behind one trusted proxy, whose HTTP/2 connection the tests write.
+
+const WINDOW_BYTES = 256 * 1024
+const BUFFERED = 'limits.max_buffered_bytes'
+
+/** Two nodes and an agent at the first. The service's path is the length of its response. */
+async function proxied(flags = []) {
+  const service = await HttpService.start((request, response) => {
+    request.resume().once('end', () => response.end(Buffer.alloc(Number(request.url.slice(1)))))
+  })
+  onTestFinished(async () => service.close())
+  const trusting = ['--proxy.trusted-proxies', '127.0.0.1', ...flags]
+  const [own, other] = await startCluster(2, { flags: trusting })
+  await startAgent(own.addresses.upstream, service)
+  await knowsEndpoint(other, own.id)
+  return { own, other }
+}
+
+async function proxyTo(node) {
+  const wire = await dialHttp2(node.addresses.proxy)
+  onTestFinished(() => void wire.socket.destroy())
+  let lastId = -1
+  const ask = (client, path, method = 'GET') => {
+    const head = [...http2Head(method, path), ['x-forwarded-for', client]]
+    wire.send(frames.head((lastId += 2), head, { end: method === 'GET' }))
+    return lastId
+  }
+  return { wire, ask }
+}
+
+test("one client's stream resets and tiny frames do not close a trusted proxy's shared HTTP/2 connection", async () => {
+  const { own } = await proxied()
+  const { wire, ask } = await proxyTo(own)
+  for (let i = 0; i < 3_000; i++) wire.send(frames.reset(ask('192.0.2.1', '/0'), 8))
+  const upload = ask('192.0.2.1', '/0', 'POST')
+  const bytes = Array.from({ length: 100_000 }, () => frames.data(upload, 'x'))
+  wire.send(Buffer.concat(bytes), frames.data(upload, '', { end: true }))
+  expect((await wire.buildResponse(upload)).outcome).toBe('200')
+  expect((await wire.buildResponse(ask('192.0.2.2', '/0'))).outcome).toBe('200')
+})
+
+test.each([
+  ['own', 4 * WINDOW_BYTES],
+  ['other', 4 * WINDOW_BYTES],
+  // These end on the tunnel, and wait only in the client's connection.
+  ['own', WINDOW_BYTES / 2],
+])(
+  'at the buffer limit, only the client with many unread responses is reset (%s node, %d ' +
+    'bytes each)',
+  async (way, responseBytes) => {
+    const nodes = await proxied(['--limits.max-buffered-bytes', '8MiB'])
+    const node = nodes[way]
+    const { wire, ask } = await proxyTo(node)
+    wire.send(frames.settings([[4, 0]]))
+    const paused = ask('192.0.2.2', `/${responseBytes}`)
+    await wire.first(({ id }) => id === paused)
+    // A private address is exempt from waiting, so that the node reaches its limit.
+    const unread = Array.from({ length: 200 }, () => ask('10.0.0.1', `/${responseBytes}`))
+    await Promise.all(unread.map(async (one) => wire.first(({ id }) => id === one)))
+    await wire.first(({ type }) => type === FrameType.reset)
+    expect(await metricOf(node, 'piko_buffered_bytes')).toBeLessThanOrEqual(8 * 1024 * 1024)
+    wire.send(frames.windowUpdate(paused, responseBytes))
+    const { outcome, body } = await wire.buildResponse(paused)
+    expect([outcome, body.length]).toEqual(['200', responseBytes])
+    const entry = await node.log.entry('limit exceeded', ({ limit }) => limit === BUFFERED)
+    expect(entry['client-ip']).toBe('10.0.0.1')
+  },
+)

@@ -1,0 +1,185 @@
+import { execFile } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { assessHealth } from '../../dashboard/pages/health.ts'
+import { clusterChecks } from '../../src/cli/doctor/cluster-checks.ts'
+import { listen } from '../../src/sdk/index.ts'
+import { CERTIFICATE, PROGRESS } from '../../src/server/features/acme/records.ts'
+import { DAY_MS } from '../../src/std/duration.ts'
+import { formatHostPort } from '../../src/std/host-port.ts'
+import { alertRules } from '../support/alert-rules.ts'
+import { ApiClient } from '../support/api-client.ts'
+import { adminPage, startMember } from '../support/cluster.ts'
+import { PATIENCE_MS } from '../support/eventually.ts'
+import { HttpService } from '../support/http-service.ts'
+import { Pebble, PEBBLE_OBSTACLE, problem } from '../support/pebble.ts'
+import { startAgent, startAgentOf, startNetworkAgent, startTcpAgent } from '../support/piko.ts'
+import { whyNoPrometheus } from '../support/prometheus.ts'
+import { skipTestsIf } from '../support/skip-tests-if.ts'
+import { stateFolder } from '../support/state-folder.ts'
+
+/** Who is told when a name has no certificate, or soon will have none. */
+
+skipTestsIf(PEBBLE_OBSTACLE ?? whyNoPrometheus())
+
+/** Two nodes. Pebble validates at the first. */
+async function startPair(pebble, flags, yaml = '') {
+  const shared = () => [
+    `--acme.directory=${pebble.directory}`,
+    `--acme.root-cas=${pebble.directoryCa}`,
+    `--state-dir=${stateFolder()}`,
+    '--proxy.tls.acme',
+    '--cluster.secret=a-secret-of-at-least-thirty-two-bytes',
+    ...flags,
+  ]
+  const n1 = await startMember(
+    'n1',
+    [...shared(), `--proxy.bind-addr=127.0.0.1:${pebble.tlsPort}`],
+    yaml,
+  )
+  const joining = `--cluster.join=${formatHostPort(n1.addresses.gossip)}`
+  return [n1, await startMember('n2', [...shared(), joining], yaml)]
+}
+
+/** An order takes seconds. */
+const eventually = async (check) => vi.waitFor(check, { timeout: PATIENCE_MS, interval: 400 })
+
+const documentOf = async (node, path) => JSON.parse((await adminPage(node, `/api/v1/${path}`)).text)
+
+async function statesOf(node) {
+  const { certificates } = await documentOf(node, 'certificates')
+  return Object.fromEntries(certificates.map(({ name, state }) => [name, state]))
+}
+
+async function headlineOf(node) {
+  const [cluster, limits, reported] = await Promise.all(
+    ['cluster', 'limits', 'problems'].map(async (path) => documentOf(node, path)),
+  )
+  return assessHealth({ cluster, limits, reported, nowMs: Date.now() }).problems
+}
+
+/** The check alone: the whole command would also ask this machine's resolver for the names. */
+async function doctorOf(nodes) {
+  const answers = nodes.map(async (node) => {
+    const report = JSON.parse((await adminPage(node, '/status/node')).text)
+    return { id: node.id, sees: new Map(), report: { ...report, aheadMs: 0 } }
+  })
+  return clusterChecks(await Promise.all(answers)).filter(({ check }) => check === 'certificates')
+}
+
+/** Whether the real rule fires, if the node's series stay as they are for 61 minutes. */
+async function alertFires(node) {
+  const rule = alertRules().find(({ alert }) => alert === 'PikoCertificateExpiring')
+  const lines = (await adminPage(node, '/metrics')).text.match(/^piko_tls_certificate_.*/gm)
+  const input = lines.map((line) => {
+    const [series, value] = line.split(' ')
+    // The time of promtool begins at 0.
+    const shifted = series.includes('timestamp') ? value - Date.now() / 1_000 : value
+    return { series, values: `${Math.round(shifted)}x61` }
+  })
+  const folder = stateFolder()
+  const expr = 'count(ALERTS{alertstate="firing"}) or vector(0)'
+  const cases = [{ expr, eval_time: '61m', exp_samples: [{ labels: '{}', value: 0 }] }]
+  const tests = [{ interval: '1m', input_series: input, promql_expr_test: cases }]
+  writeFileSync(join(folder, 'rules'), JSON.stringify({ groups: [{ name: 'a', rules: [rule] }] }))
+  writeFileSync(join(folder, 'test'), JSON.stringify({ rule_files: ['rules'], tests }))
+  try {
+    await promisify(execFile)('promtool', ['test', 'rules', 'test'], { cwd: folder })
+    return false
+  } catch (error) {
+    expect(error.stdout + error.stderr).toMatch(/got: {} 1E\+00/)
+    return true
+  }
+}
+
+test('a renewal that fails close to expiry is reported by an alert, an event, doctor and the dashboard', async () => {
+  const pebble = await Pebble.start({ lifetimeSeconds: 6 * 86_400 })
+  const [n1, n2] = await startPair(pebble, ['--proxy.public-url=https://piko.test'])
+  await eventually(async () => expect(await statesOf(n2)).toEqual({ 'piko.test': 'valid' }))
+  await eventually(async () => expect(await alertFires(n2)).toBe(false))
+  expect(await headlineOf(n2)).toEqual([])
+  expect(await doctorOf([n1, n2])).toMatchObject([{ status: 'ok' }])
+
+  pebble.intercept = () => problem(500, { type: 'serverInternal', detail: 'out of order' })
+  const { records } = n1.server.parts
+  const { value } = records.get(CERTIFICATE, 'piko.test')
+  const notAfterMs = Date.now() + DAY_MS / 4
+  const notBeforeMs = notAfterMs - 6 * DAY_MS
+  const aged = { ...value, notBeforeMs, notAfterMs, receivedMs: notBeforeMs }
+  await records.put(CERTIFICATE, 'piko.test', aged, notAfterMs)
+  const told = (verb) => expect.stringMatching(`n1, n2: .*piko.test ${verb} at `)
+  const cause = expect.stringMatching(/out of order/)
+  await eventually(async () =>
+    expect(await headlineOf(n1)).toMatchObject([
+      { tone: 'warning', text: told('expires'), detail: cause },
+    ]),
+  )
+  expect(await doctorOf([n1, n2])).toMatchObject([
+    { status: 'warning', detail: told('expires'), advice: cause },
+  ])
+  expect(await alertFires(n2)).toBe(true)
+  for (const node of [n1, n2]) {
+    await eventually(async () => {
+      const { events } = await documentOf(node, 'events/recent?types=certificate.expiring')
+      expect(events).toMatchObject([{ subject: 'piko.test', data: { source: 'acme' } }])
+    })
+  }
+
+  // Its record ends with it.
+  await records.delete(CERTIFICATE, 'piko.test')
+  const progress = { ...records.get(PROGRESS, 'piko.test').value, replacesMs: Date.now() }
+  await records.put(PROGRESS, 'piko.test', progress)
+  await eventually(async () =>
+    expect(await headlineOf(n1)).toMatchObject([{ tone: 'bad', text: told('expired') }]),
+  )
+  expect(await doctorOf([n1, n2])).toMatchObject([{ status: 'error', detail: told('expired') }])
+  expect(await alertFires(n2)).toBe(true)
+})
+
+test('certificates are only ordered for HTTP endpoints, and agents are notified when a name gets none', async () => {
+  const pebble = await Pebble.start()
+  const flags = ['--proxy.public-url=https://*.piko.test', '--acme.weekly-budget=3']
+  const hosts = "proxy: {hosts: [{host: '*.customer.test', endpoint: my_app}]}"
+  const [n1, n2] = await startPair(pebble, flags, hosts)
+  const { upstream } = n2.addresses
+  const service = await HttpService.start((_, response) => response.end())
+  const ssh = await startTcpAgent(upstream, service, { endpointId: 'pump-7--ssh' })
+  await startNetworkAgent(upstream, ['127.0.0.1:1'], { endpointId: 'site' })
+  const url = `http://${formatHostPort(upstream)}`
+  const program = await listen('program', { url, servesHttp: false })
+  onTestFinished(async () => program.close())
+  for (const [id, protocol] of [
+    ['db', 'tcp'],
+    ['wiki', 'http'],
+  ]) {
+    const body = { via: 'site', target: '127.0.0.1:1', protocol }
+    await new ApiClient(n1).get('putService', { params: { id }, body })
+  }
+  await startTcpAgent(upstream, service, { endpointId: 'web', flags: ['--serves-http=true'] })
+  const odd = await startAgent(upstream, service, {
+    endpointId: 'my_app',
+  })
+  await odd.log.mentions('my_app.piko.test gets no certificate')
+  await odd.log.mentions('*.customer.test gets no certificate')
+  expect(JSON.stringify([odd, ssh].map(({ log }) => log.everything()))).not.toContain('public-url')
+  const states = {
+    '*.customer.test': 'ineligible',
+    'my_app.piko.test': 'ineligible',
+    'web.piko.test': 'valid',
+    'wiki.piko.test': 'valid',
+  }
+  await eventually(async () => expect(await statesOf(n1)).toEqual(states))
+  expect(await headlineOf(n1)).toEqual([])
+
+  // Both connect while one place is left.
+  const late = await startAgentOf(upstream, service, { endpointIds: ['a', 'b'] })
+  const { notice } = await late.log.entry('notice of a node', () => true)
+  expect(notice).toMatch(/^[ab].piko.test gets no certificate before .*weekly budget of 3/)
+  await eventually(async () => {
+    expect(await statesOf(n1)).toMatchObject({ [notice.split(' ')[0]]: 'deferred' })
+    expect(await headlineOf(n1)).toMatchObject([{ detail: expect.stringMatching(/weekly budget/) }])
+    expect(pebble.orderCount()).toBe(3)
+  })
+})
