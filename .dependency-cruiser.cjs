@@ -1,9 +1,9 @@
-/** The layers of ARCHITECTURE.md as rules: arrows point down, and nothing runs in circles. */
+/** Enforces the layers in ARCHITECTURE.md: imports only point downwards and form no cycles. */
 
 const CORES = 'yamux|gossip|cluster|http|http1|http2|protocol|first-bytes'
 const SHELL = 'net|mux|websocket|config|log|metrics|auth|tracing|workers'
 
-/** Folders within one another's sight, from the lowest up: none imports one that follows it. */
+/** Directory lists, lowest layer first. A directory must not import a later one in its list. */
 const STACKS = [
   ['http1/head', 'http1/body'],
   ['http2/hpack', 'http2/frame', 'http2/stream'],
@@ -47,8 +47,8 @@ const STACKS = [
 ]
 
 /**
- * Folders whose own files, and those in `node`, use their other subfolders, never the other way
- * round.
+ * Directories whose top-level files and `node/` subdirectory wire the other subdirectories
+ * together. Those subdirectories must not import the wiring code.
  */
 const COMPOSED = ['http1', 'sdk', 'server']
 
@@ -62,7 +62,7 @@ module.exports = {
   forbidden: [
     forbid(
       'no-cycles',
-      'Files that import each other cannot be understood one at a time.',
+      'Circular imports are forbidden, because the files cannot be understood in isolation.',
       {},
       {
         circular: true,
@@ -70,13 +70,13 @@ module.exports = {
     ),
     forbid(
       'pure-cores',
-      'std and the cores take bytes and `nowMs`; packages and node:* belong to the layers above.',
+      'std and the sans-I/O cores must not import npm packages or node:* modules.',
       { path: inside(`std|${CORES}`), pathNot: TESTS },
       { pathNot: '^src/' },
     ),
     forbid(
       'std-is-the-floor',
-      'std imports only std.',
+      'std must not import from other directories.',
       { path: inside('std') },
       {
         path: '^src/(?!std/)',
@@ -85,7 +85,7 @@ module.exports = {
     ...CORES.split('|').map((core) =>
       forbid(
         `core-${core}`,
-        'A core imports std and itself, and http1 and http2 what all versions of HTTP share.',
+        'A sans-I/O core may only import std and itself. http1 and http2 may also import http.',
         { path: inside(core) },
         { path: `^src/(?!std/|${core}/${/^http\d/.test(core) ? '|http/' : ''})` },
       ),
@@ -96,7 +96,7 @@ module.exports = {
         .map((folder) =>
           forbid(
             `below-${folder.replace('/', '-')}`,
-            `Above ${folder}, from the nearest up: ${above(stack, folder).replaceAll('|', ', ')}.`,
+            `${folder} must not import ${above(stack, folder).replaceAll('|', ', ')}.`,
             { path: inside(folder), pathNot: TESTS },
             { path: inside(above(stack, folder)) },
           ),
@@ -104,43 +104,43 @@ module.exports = {
     ),
     forbid(
       'shell-layer',
-      'Sockets, files and clocks know nothing of Piko programs.',
+      'The I/O layer must not import the SDK, the server or the command-line programs.',
       { path: inside(SHELL) },
       { path: inside('sdk|server|agent|forward|bench|cli') },
     ),
     forbid(
       'settings-know-no-log',
-      'Reading settings comes before there is a log.',
+      'Settings are loaded before logging starts, so config must not import runtime modules.',
       { path: inside('config'), pathNot: TESTS },
       { path: inside('log|net|metrics|auth|tracing') },
     ),
     forbid(
       'sdk-is-light',
-      'A program that imports the SDK loads no server code and no configuration library.',
+      'Importing the SDK must not load server code or the configuration library.',
       { path: inside('sdk') },
       { path: '^src/(?!sdk/|net/|mux/|websocket/|yamux/|protocol/|std/)' },
     ),
     forbid(
       'sdk-without-http2',
-      'The SDK does not load the HTTP/2 core, not even through `net`.',
+      'The SDK must not load the HTTP/2 core, even indirectly through `net`.',
       { path: inside('sdk'), pathNot: TESTS },
       { path: '^src/http2/connection\\.ts$', reachable: true },
     ),
     forbid(
       'server-is-alone',
-      'The server never imports a program that talks to it.',
+      'The server must not import its clients.',
       { path: inside('server') },
       { path: inside('sdk|agent|forward|bench|cli') },
     ),
     forbid(
       'programs-below-cli',
-      'Programs built on the SDK know neither the server nor the command line.',
+      'Programs built on the SDK must not import the server or the CLI.',
       { path: inside('agent|forward|bench') },
       { path: inside('server|cli') },
     ),
     forbid(
       'features-are-listed',
-      'Only the composition of a node and its settings load a feature.',
+      'Within the server, only the node wiring and the settings may import a feature.',
       {
         pathNot: [
           '^src/server/(node/|features/|settings\\.ts)',
@@ -152,13 +152,13 @@ module.exports = {
     ),
     forbid(
       'features-as-types',
-      'Clients of the API take the types of its documents from the features, and no code.',
+      'The CLI and the dashboard may only import types from features, not code.',
       { path: '^(src/cli|dashboard)/' },
       { path: inside('server/features'), dependencyTypesNot: ['type-only'] },
     ),
     forbid(
       'features-are-apart',
-      'A feature knows the services of the node, but no other feature and not what composes it.',
+      'A feature may use node services, but must not import other features or the node wiring.',
       { path: '^src/server/features/([^/]+)/', pathNot: TESTS },
       {
         path: '^src/server/(features/[^/]+/|node/|server\\.ts|worker\\.ts)',
@@ -168,32 +168,32 @@ module.exports = {
     ...COMPOSED.map((folder) =>
       forbid(
         `${folder}-composes`,
-        `What puts ${folder} together is imported by none of its parts.`,
+        `Subdirectories of ${folder} must not import the code that wires them together.`,
         { path: `^src/${folder}/(?!node/|features/)[^/]+/`, pathNot: TESTS },
         { path: `^src/${folder}/(node/|[^/]+\\.ts$)` },
       ),
     ),
     forbid(
       'own-http2',
-      'HTTP/2 is src/http2. Only the bridge to a server of an SDK program uses that of Node.',
+      'Use src/http2. Only the bridge to HTTP/2 servers in SDK programs may import node:http2.',
       { path: '^src/', pathNot: [TESTS, '^src/net/pool/http2-(bridge|response-body)\\.ts$'] },
       { path: '^(node:)?http2$', dependencyTypes: ['core'] },
     ),
     forbid(
       'yaml-in-config',
-      'Only config knows how its files are read.',
+      'Only config and the CLI may import the YAML library.',
       { pathNot: '^src/(config|cli)/' },
       { path: 'node_modules/yaml/' },
     ),
     forbid(
       'opentelemetry-in-tracing',
-      "OpenTelemetry's SDK is loaded by one file, and that file only while tracing is on.",
+      'Only otlp-exporter.ts may import OpenTelemetry. It is loaded only when tracing is enabled.',
       { path: '^src/', pathNot: '^src/tracing/otlp-exporter\\.ts$' },
       { path: 'node_modules/@opentelemetry/' },
     ),
     forbid(
       'bundled-packages',
-      'The program contains these packages and no others; ARCHITECTURE.md says why it needs each.',
+      'Only these npm packages may be bundled. ARCHITECTURE.md explains why each is needed.',
       { path: '^src/', pathNot: TESTS },
       {
         path: 'node_modules/',

@@ -7,7 +7,9 @@ import { SEED } from './test/support/seed.ts'
 import { SkippedTests } from './test/support/skipped-tests.ts'
 import { SlowestFiles } from './test/support/slowest-files.ts'
 
-/** Only ends tests that hang: a machine that is busy is just slow. */
+/**
+ * A generous timeout that only catches hung tests, so that a busy machine does not cause failures.
+ */
 const TIMEOUT_MS = 120_000
 
 function project(
@@ -20,9 +22,9 @@ function project(
       name,
       include,
       setupFiles: ['test/support/seed-randomness.ts', 'test/support/processor-time.ts'],
-      // Modules have no state, so files can share them: a third of the processor time.
+      // Modules are stateless, so test files can share them. This cuts CPU time to a third.
       isolate: false,
-      // Compiled modules are kept by their content, for all projects and later runs.
+      // Cache compiled modules on disk, keyed by content, across projects and runs.
       experimental: { fsModuleCache: true },
       testTimeout: TIMEOUT_MS,
       hookTimeout: TIMEOUT_MS,
@@ -33,10 +35,16 @@ function project(
   }
 }
 
-/** The machine's own authorities would cost each program 60 ms, and no test asks their hosts. */
+/**
+ * Skips loading the machine's extra CA certificates. They add 60 ms to each process start, and
+ * these tests only connect to loopback.
+ */
 const ON_LOOPBACK = { NODE_EXTRA_CA_CERTS: '' }
 
-/** Each file runs alone, after those of lower groups. */
+/**
+ * Returns project options that run test files one at a time, after all projects with a lower
+ * `groupOrder`.
+ */
 const alone = (groupOrder: number) => ({
   isolate: true,
   fileParallelism: false,
@@ -49,30 +57,32 @@ export default defineConfig({
     reporters: ['default', new SlowestFiles(), new SkippedTests(), new ReplayHint()],
     sequence: { sequencer: LongFilesFirst },
     globalSetup: 'test/support/temporary-folder.ts',
-    // System tests wait for programs most of the time.
+    // Use more workers than cores, because system tests mostly wait for child processes.
     maxWorkers: 2 * availableParallelism() + 1,
     projects: [
-      // make test
+      // Run by `make test`.
       project('unit', ['{dashboard,src}/**/*.test.ts', 'test/*.test.ts'], {
-        // These seldom wait, and each further worker would load all modules again.
+        // Unit tests are CPU-bound, and every additional worker would have to load all modules
+        // again.
         maxWorkers: availableParallelism() + 1,
         sequence: { groupOrder: 1 },
       }),
       project('system', ['test/{conformance,system}/**/*.test.ts'], { env: ON_LOOPBACK }),
-      // make test-rest
-      // One project, because each project starts workers of its own, which load all modules again.
+      // Run by `make test-rest`. These suites share one project, because each project starts its
+      // own workers, which load all modules again.
       project('programs', [
         'test/{browser,consumers,fault-injection,guides,infrastructure,packaging}/*.test.ts',
         'test/long-running/**/*.test.ts',
       ]),
-      // Their clients send at a fixed rate and allow no failure: a service without processor time
-      // accepts connections more slowly than they arrive.
+      // Load tests run alone, because their clients send at a fixed rate and tolerate no failures.
+      // A CPU-starved service would accept connections more slowly than they arrive.
       project('load', ['test/steady-load/*.test.ts'], alone(2)),
-      // make test-systemd, which prepares the machines.
+      // Run by `make test-systemd`, which prepares the test machines.
       project('systemd', ['test/systemd/*.test.ts'], alone(5)),
-      // make test-all. They share the ports of one network namespace.
+      // Run by `make test-all`. The files run one at a time, because they share the ports of one
+      // network namespace.
       project('deploy', ['test/deploy/**/*.test.ts'], alone(3)),
-      // make test-kubernetes, which starts the cluster.
+      // Run by `make test-kubernetes`, which starts the Kubernetes cluster.
       project('kubernetes', ['test/kubernetes/*.test.ts'], alone(4)),
     ],
   },

@@ -1,4 +1,6 @@
-/** The reason why the benchmark cannot run, as text for its user. */
+/**
+ * An error that prevents a benchmark from running. The message is meant for the user.
+ */
 export class BenchError extends Error {
   override readonly name = 'BenchError'
 }

@@ -1,27 +1,33 @@
 import { BenchError } from './bench-error.ts'
 
-/** Keep-alive connections that send GET requests for a response of one size. */
+/** A workload of concurrent GET requests for a response of a fixed size. */
 export interface RequestCell {
   readonly kind: 'requests'
   readonly name: string
   readonly sizeBytes: number
   readonly connections: number
-  /** Fields of each request, beside those that every request has. */
+  /** Extra headers sent with each request, as `Name: value` lines. */
   readonly fields: readonly string[]
-  /** Requests per second. Without it, each response is followed by the next request. */
+  /**
+   * Fixed request rate per second. If unset, each connection sends its next request as soon as the
+   * previous response arrives.
+   */
   readonly rate?: number
-  /** TLS on both hops: on kept connections, or with a handshake for each request. */
+  /**
+   * Enables TLS on both hops. `kept` reuses keep-alive connections. `full` and `resumed` perform
+   * that kind of handshake for every request.
+   */
   readonly tls?: 'kept' | 'full' | 'resumed'
 }
 
-/** One body of a GiB on one connection. `down` is a download. */
+/** A workload that transfers a 1 GiB body on one connection, as a download or an upload. */
 export interface StreamCell {
   readonly kind: 'stream'
   readonly name: string
   readonly direction: 'down' | 'up'
 }
 
-/** One cell of the table: a kind of load. */
+/** A benchmark workload. The report has one table per cell. */
 export type Cell = RequestCell | StreamCell
 
 export const STREAM_BYTES = 2 ** 30
@@ -35,7 +41,7 @@ const SIZES: Readonly<Record<string, number>> = {
 const CONNECTIONS: readonly number[] = [1, 32, 256]
 const RATES: readonly number[] = [1_000, 4_000]
 
-/** With Host the 14 fields that a browser sends when a link is followed. */
+/** The headers that a browser sends when the user follows a link (14 including Host). */
 const BROWSER_FIELDS: readonly string[] = [
   'User-Agent: Mozilla/5.0 (X11; Linux x86_64; rv:128.0) Gecko/20100101 Firefox/128.0',
   'Accept: text/html,application/xhtml+xml,application/xml;q=0.9,image/avif,image/webp,*/*;q=0.8',
@@ -52,10 +58,10 @@ const BROWSER_FIELDS: readonly string[] = [
   'Cache-Control: max-age=0',
 ]
 
-/** The response sizes that the origin serves. */
+/** The response body sizes that the origin serves, in bytes. */
 export const ANSWER_SIZES: readonly number[] = Object.values(SIZES)
 
-/** The cells with design goals. */
+/** The workloads that run by default: those for which Piko has performance targets. */
 const DEFAULT_CELLS = '100B@1,100B@32,100B@256,browser,64KiB@32,1MiB@32,1000/s,4000/s,down,up'
 
 const SMALL = { kind: 'requests', sizeBytes: 100, connections: 32, fields: [] } as const
@@ -75,7 +81,10 @@ const OTHER_NAMES = ['browser', ...RATES.map((rate) => `${rate}/s`), 'down', 'up
 const TLS_NAMES = TLS_CELLS.map(({ name }) => name).join(', ')
 export const CELLS_HELP = `${SIZE_NAMES} @ ${CONNECTIONS.join(', ')}; ${OTHER_NAMES}; ${TLS_NAMES}`
 
-/** Reads `100B@32,1MiB@256,down`, or `all`. Throws a BenchError. */
+/**
+ * Parses the `--cells` flag: `all`, or a list such as `100B@32,1MiB@256,down`. Throws a BenchError
+ * for an unknown name.
+ */
 export function parseCells(text = DEFAULT_CELLS): readonly Cell[] {
   return text === 'all' ? allCells() : text.split(',').map(parseCell)
 }
@@ -103,7 +112,7 @@ function allRequestCells(): RequestCell[] {
   )
 }
 
-/** The requests of browsers: their heads are what parsing and logs cost. */
+/** Requests with realistic browser headers, which expose the cost of header parsing and logging. */
 const BROWSER_CELL: RequestCell = {
   kind: 'requests',
   name: 'browser',
@@ -112,7 +121,10 @@ const BROWSER_CELL: RequestCell = {
   fields: BROWSER_FIELDS,
 }
 
-/** Below saturation, latency is that of the path and not of a queue. */
+/**
+ * Builds a fixed-rate workload. The rate is below saturation, so the measured latency reflects the
+ * proxy path rather than queueing.
+ */
 function pacedCell(rate: number): RequestCell {
   return { kind: 'requests', name: `${rate}/s`, sizeBytes: 100, connections: 64, fields: [], rate }
 }

@@ -20,19 +20,19 @@ import { withDescendants } from './process-usage.ts'
 import { answering, listening } from './readiness.ts'
 import { isInstalled } from './requirements.ts'
 
-/** One path from the load to the origin, ready for requests. */
+/** A running proxy setup under test, located between the load generator and the origin. */
 export interface Contender {
   readonly name: ContenderName
   readonly port: number
   readonly isTls?: boolean
-  /** The header that names the endpoint, if the path needs one. */
+  /** The request header line that selects the endpoint, if this setup needs one. */
   readonly header: string | undefined
   readonly processes: readonly Running[]
-  /** The measured processes, including their children. None for `direct`. */
+  /** The PIDs of the measured processes, including their children. Empty for `direct`. */
   readonly pids: readonly number[]
 }
 
-/** The contenders of a run; by default all that are available. */
+/** Returns the setups to benchmark: those given with `--contenders`, or else the default set. */
 export function chooseContenders(options: BenchOptions): readonly ContenderName[] {
   const hasH2load = isInstalled('h2load')
   if (!hasH2load && options.contenders?.includes('http2') === true) {
@@ -48,13 +48,13 @@ export function chooseContenders(options: BenchOptions): readonly ContenderName[
 
 export interface StarterOptions {
   readonly originPort: number
-  /** Distinguishes the log files of several starters in one run. */
+  /** A log file name prefix, which keeps logs apart when a run uses several `ContenderStarter`s. */
   readonly prefix: string
-  /** With it, every hop before the last has TLS. */
+  /** If set, every hop uses TLS except the last one, to the origin. */
   readonly tls: TlsSetup | undefined
 }
 
-/** Starts contenders that lead to one origin. */
+/** Starts the proxy setups under test, all of which forward to the same origin. */
 export class ContenderStarter {
   private readonly group: ProcessGroup
   private readonly options: BenchOptions
@@ -126,7 +126,10 @@ export class ContenderStarter {
     return this.ready({ name, port: ports.proxy, header, processes })
   }
 
-  /** The load uses one node, and the agent is connected to the other. */
+  /**
+   * Starts two nodes. Requests arrive at one node and are relayed to the other, which the agent is
+   * connected to.
+   */
   private async relayed(name: ContenderName, plain: PairCommands): Promise<Contender> {
     const commands = withTls(plain, this.tls)
     const [owner, edge] = await Promise.all([serverPorts(), serverPorts()])
@@ -139,7 +142,7 @@ export class ContenderStarter {
     return this.ready({ name, port: edge.proxy, header, processes })
   }
 
-  /** The endpoint is a network service, whose target is the origin. */
+  /** Starts a node and a network agent, and exposes the origin as a network service. */
   private async service(name: ContenderName, plain: PairCommands): Promise<Contender> {
     const commands = withTls(plain, this.tls)
     const ports = await serverPorts()

@@ -1,8 +1,8 @@
-/** Counts the bytes of a response, and keeps its beginning. */
+/** A minimal HTTP response parser that counts the body bytes and stores only short bodies. */
 export class CountedResponse {
   contentLength = Number.NaN
   bodyBytes = 0
-  /** The body, if it is short. */
+  /** The response body. Complete only if the body is shorter than 100 bytes. */
   text = ''
   private headText: string | undefined = ''
 
@@ -30,7 +30,7 @@ export class CountedResponse {
   }
 }
 
-/** The head of a request; `line` is its method and target. */
+/** Formats an HTTP/1.1 request head. `line` is the method and the target, such as `GET /100`. */
 export function requestHead(
   line: string,
   header: string | undefined,

@@ -4,15 +4,16 @@ import { createServer } from 'node:net'
 import type { Server } from 'node:net'
 
 /**
- * Below the range of ports for outgoing connections (from 32768 on Linux, 49152 elsewhere), so that
- * a restarted program finds its port free.
+ * Ports are picked below the ephemeral port range (from 32768 on Linux, 49152 elsewhere), so an
+ * outgoing connection cannot take a program's port while the program restarts.
  */
 const LOWEST = 10_000
 const HIGHEST = 32_767
 
 /**
- * Finds free ports on the loopback. They are held until all are found, so that they differ. Another
- * program could still take one before it is used; that shows in its log.
+ * Finds a free loopback port for each name. The ports are distinct, because each stays bound until
+ * all are found. Another process can still take a port before it is used. The resulting bind error
+ * appears in the log of the program that was given the port.
  */
 export async function freePorts<Name extends string>(
   ...names: readonly Name[]
@@ -31,7 +32,7 @@ interface Holder {
 
 async function hold(name: string): Promise<Holder> {
   for (;;) {
-    // Not Math.random: two test runs with one seed would choose the same ports.
+    // Avoid Math.random, which tests seed: two runs with the same seed would pick the same ports.
     const port = randomInt(LOWEST, HIGHEST + 1)
     const server = createServer().listen(port, '127.0.0.1')
     try {

@@ -9,8 +9,8 @@ import { requestArgs, type LoadResult } from './wrk-load.ts'
 const run = promisify(execFile)
 
 /**
- * Runs h2load against a contender for some seconds: one HTTP/2 connection, with as many streams as
- * the cell has connections. It reports no percentiles.
+ * Runs h2load against a proxy setup for `seconds`. Uses a single HTTP/2 connection with
+ * `cell.connections` concurrent streams. h2load does not report latency percentiles.
  */
 export async function h2load(
   contender: Pick<Contender, 'port' | 'header'>,

@@ -3,15 +3,21 @@ import type { RequestCell } from './cells.ts'
 import type { Contender } from './contender.ts'
 import type { LoadResult } from './wrk-load.ts'
 
-/** One key exchange for all contenders: groups differ several times in cost. */
+/**
+ * Use the same key exchange group for every setup, because some groups cost several times as much
+ * as others.
+ */
 const secureContext = createSecureContext({ ecdhCurve: 'X25519' })
 
-/** A connection that is silent for so long has failed. */
+/**
+ * Socket idle timeout. A connection that times out without a response counts as a failed request.
+ */
 const TIMEOUT_MS = 10_000
 
 /**
- * Sends each request on a new TLS connection. wrk cannot be told whether to resume sessions. A
- * handshake that ignores the offered ticket counts as failed.
+ * Sends each request on a new TLS connection. This replaces wrk, which has no option to control
+ * session resumption. If the server ignores the offered session ticket, the request counts as
+ * failed.
  */
 export async function handshakeLoad(
   { port, header }: Contender,

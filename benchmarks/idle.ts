@@ -22,9 +22,9 @@ const USAGE = `Measures what idle tunnels cost a server: memory each, processor 
   --piko <path>   the built program (build/piko.cjs)
 `
 
-/** The wait until the garbage of the handshakes is collected. */
+/** How long to wait for the server to garbage-collect the memory used by the handshakes. */
 const SETTLE_MS = 5_000
-/** The maximum number of concurrent dials, because the queue of a listening socket is short. */
+/** Limits concurrent connection attempts, to avoid overflowing the server's listen backlog. */
 const DIALS_MAX = 200
 
 async function main(argv: readonly string[]): Promise<void> {
@@ -100,7 +100,7 @@ function idleHandler(opened: () => void, failed: (reason: Error) => void): Liste
   }
 }
 
-/** The processor time of the server in each second, in microseconds. */
+/** Returns the CPU time that the server uses in each second, in microseconds. */
 async function watch(pid: number, seconds: number): Promise<number[]> {
   const usedUs: number[] = []
   let before = cpuUs([pid])
@@ -132,7 +132,7 @@ function reportPulse(usedUs: readonly number[], count: number): void {
   )
 }
 
-// The process group ends its programs when this process exits.
+// Exit on a signal, so that the exit handler of `ProcessGroup` kills the child processes.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130))
 
 try {

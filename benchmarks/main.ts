@@ -13,7 +13,10 @@ import { summarize } from './summary.ts'
 import { whyNoSyscalls } from './syscalls.ts'
 import { renderCell } from './table.ts'
 
-/** `make bench`: what a request costs, beside nginx (docs/manage/benchmarks.md). */
+/**
+ * `make bench`: measures Piko's per-request cost and compares it with nginx
+ * (docs/manage/benchmarks.md).
+ */
 async function main(argv: readonly string[]): Promise<number> {
   const options = parseOptions(argv)
   if (options === undefined) {
@@ -52,7 +55,7 @@ function print(results: readonly CellResult[]): void {
   for (const result of results) console.log(renderCell(summarize(result)))
 }
 
-// The process group ends its programs when this process exits.
+// Exit on a signal, so that the exit handler of `ProcessGroup` kills the child processes.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130))
 
 try {

@@ -5,8 +5,8 @@ import { ANSWER_SIZES, STREAM_BYTES } from './cells.ts'
 import type { Cores, ProcessGroup, Running } from './process-group.ts'
 
 /**
- * Starts the origin, with a worker for each core. It serves static bytes by their number, for
- * example `/1024`, over keep-alive connections.
+ * Starts nginx as the origin server, with one worker per core. The request path gives the response
+ * size: `/1024` returns 1024 static bytes. Keep-alive is enabled.
  */
 export function startOrigin(group: ProcessGroup, cores: Cores, port: number): Running {
   const root = join(group.folder, 'www')
@@ -14,7 +14,7 @@ export function startOrigin(group: ProcessGroup, cores: Cores, port: number): Ru
   for (const size of [...ANSWER_SIZES, STREAM_BYTES]) {
     const path = join(root, String(size))
     writeFileSync(path, '')
-    // A sparse file of zeros: reading it costs as much as reading cached pages.
+    // Create a sparse file. Reading it costs the same as reading from the page cache.
     truncateSync(path, size)
   }
   return startNginx(group, 'origin', cores, [
@@ -26,13 +26,14 @@ export function startOrigin(group: ProcessGroup, cores: Cores, port: number): Ru
 interface Hop {
   readonly port: number
   readonly targetPort: number
-  /** With it, the port has TLS. */
+  /** If set, the hop terminates TLS with this certificate. */
   readonly certificate: CertificateFiles | undefined
   readonly isTargetTls: boolean
 }
 
 /**
- * Starts one reverse proxy with a minimal configuration: keep-alive in both directions, no logs.
+ * Starts nginx as a reverse proxy with a minimal configuration: keep-alive on both sides and no
+ * access log.
  */
 export function startHop(
   group: ProcessGroup,
@@ -71,7 +72,7 @@ function startNginx(
 }
 
 function mainLines(folder: string, workers: number): string[] {
-  // If root starts nginx, its workers run as a user that cannot read the folder.
+  // When started as root, nginx would run its workers as a user that cannot read the directory.
   const user = process.getuid?.() === 0 ? ['user root;'] : []
   const temp = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
     (kind) => `${kind}_temp_path ${join(folder, kind)};`,
@@ -83,7 +84,8 @@ function mainLines(folder: string, workers: number): string[] {
     'events { worker_connections 4096; }',
     'http {',
     'access_log off; keepalive_timeout 1h; keepalive_requests 1000000000; tcp_nodelay on;',
-    // Some distributions lack the other modules, and nginx refuses their paths.
+    // Some distributions build nginx without the FastCGI, uWSGI and SCGI modules. Their temp path
+    // directives would then be rejected.
     ...temp.slice(0, 2),
   ]
 }

@@ -16,32 +16,32 @@ export const CONTENDER_NAMES = [
   'peer',
 ] as const
 
-/** The paths from the load to the origin that are compared. */
+/** Names a setup under test: one way of getting requests from the load generator to the origin. */
 export type ContenderName = (typeof CONTENDER_NAMES)[number]
 
-/** The commands of another server and agent to compare with. */
+/** The command lines of a third-party server and agent to compare Piko with. */
 export interface PeerCommands {
   readonly server: string
   readonly agent: string
-  /** The header that names the endpoint: `x-piko-endpoint: my-endpoint`. */
+  /** The request header line that selects the endpoint, such as `x-piko-endpoint: my-endpoint`. */
   readonly header: string
 }
 
 export interface BenchOptions {
   readonly cells: readonly Cell[]
-  /** Undefined for all that are available. */
+  /** The setups to benchmark, or undefined for the default set. */
   readonly contenders: readonly ContenderName[] | undefined
   readonly rounds: number
-  /** Length of one sample. */
+  /** The duration of one sample. */
   readonly seconds: number
-  /** Whether the contenders of a round are loaded at the same time. */
+  /** Whether all setups in a round are put under load at the same time. */
   readonly together: boolean
   readonly peer: PeerCommands | undefined
-  /** The built program. */
+  /** The path of the Piko bundle to benchmark. */
   readonly piko: string
-  /** The built program of the previous release. */
+  /** The path of the previous release's bundle. */
   readonly previous: string | undefined
-  /** The executable of the Go Piko. */
+  /** The path of the executable of Piko's Go implementation. */
   readonly deployed: string | undefined
   readonly serverFlags: readonly string[]
   readonly agentFlags: readonly string[]
@@ -71,7 +71,9 @@ In the commands of the peer, {proxy}, {upstream}, {admin}, {gossip} and {backend
 command without them is completed with the flags of piko.
 `
 
-/** Reads the command line. Returns undefined for --help. Throws a BenchError. */
+/**
+ * Parses the command line. Returns undefined for --help. Throws a BenchError for invalid options.
+ */
 export function parseOptions(argv: readonly string[]): BenchOptions | undefined {
   const values = readFlags(argv)
   if (values.help === true) return undefined
@@ -141,7 +143,8 @@ function parsePeer(
 }
 
 /**
- * Splits a command line at blanks, like a shell without expansions. Quotes keep blanks together.
+ * Splits a command line on whitespace, like a shell but without expansions. A quoted string stays
+ * one argument.
  */
 export function words(text: string): string[] {
   return [...text.matchAll(/'([^']*)'|"([^"]*)"|(\S+)/g)].map(

@@ -6,12 +6,15 @@ import type { Contender } from './contender.ts'
 import { CountedResponse, requestHead } from './counted-response.ts'
 import type { LoadResult } from './wrk-load.ts'
 
-/** A request without a response for so long after the end of a sample has failed. */
+/**
+ * How long to wait for outstanding responses after a sample ends. Requests still unanswered then
+ * count as failed.
+ */
 const LAST_RESPONSE_MS = 2_000
 
 /**
- * Sends `rate` requests per second, however long the responses take (an open loop). The time that a
- * request waits for a free connection is part of its latency.
+ * Generates open-loop load: sends `rate` requests per second regardless of response times. Latency
+ * includes the time that a request waits for a free connection.
  */
 export async function pacedLoad(
   { port, header }: Pick<Contender, 'port' | 'header'>,
@@ -38,13 +41,15 @@ export async function pacedLoad(
   return { requests, durationUs, p50Us: quantile(0.5), p99Us: quantile(0.99), failed }
 }
 
-/** Connections that take requests in turn, one at a time each. */
+/**
+ * A connection pool that records request latencies. Each connection handles one request at a time.
+ */
 class TimedPool {
-  /** Of the responses with the expected length. */
+  /** The latencies of the responses that had the expected body length. */
   readonly latenciesUs: number[] = []
-  /** For each idle connection, the function that sends a request on it. */
+  /** One send function per idle connection. */
   private readonly idle: ((dueMs: number) => void)[]
-  /** The times at which the waiting requests were due. */
+  /** The enqueue time of each request that is waiting for a free connection. */
   private readonly waitingMs: number[] = []
 
   constructor(sockets: readonly Socket[], head: string, sizeBytes: number) {

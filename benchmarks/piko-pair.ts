@@ -7,7 +7,10 @@ import type { BenchOptions, PeerCommands } from './options.ts'
 type ServerPort = 'proxy' | 'upstream' | 'admin' | 'gossip'
 export type ServerPorts = Readonly<Record<ServerPort, number>>
 
-/** The commands of a server and an agent, and the endpoint between them. */
+/**
+ * The command lines of a server and its agent, and the request header that selects the agent's
+ * endpoint.
+ */
 export interface PairCommands {
   server(ports: ServerPorts, join?: number): readonly string[]
   agent(ports: ServerPorts, backendPort: number): readonly string[]
@@ -20,14 +23,14 @@ export async function serverPorts(): Promise<ServerPorts> {
   return freePorts('proxy', 'upstream', 'admin', 'gossip')
 }
 
-/** The commands of this build, with all features on: access log, metrics. */
+/** Returns the command lines for the current build, with the access log and metrics enabled. */
 export function ourCommands(
   options: Pick<BenchOptions, 'piko' | 'serverFlags' | 'agentFlags'>,
 ): PairCommands {
   return commandsOf([process.execPath, resolve(options.piko)], options)
 }
 
-/** The commands of any program that takes the flags of Piko. */
+/** Returns the server and agent command lines for any program that accepts Piko's flags. */
 export function commandsOf(
   piko: readonly string[],
   {
@@ -52,7 +55,10 @@ export function commandsOf(
   }
 }
 
-/** The same commands with TLS on the proxy port and on the tunnel, if there is a setup. */
+/**
+ * Adds the flags that enable TLS on the proxy port and the tunnel. Returns the commands unchanged
+ * if `tls` is undefined.
+ */
 export function withTls(plain: PairCommands, tls: TlsSetup | undefined): PairCommands {
   if (tls === undefined) return plain
   const { cert, key } = tls.server
@@ -71,7 +77,8 @@ export function withTls(plain: PairCommands, tls: TlsSetup | undefined): PairCom
 }
 
 /**
- * The commands of a peer: filled in if they have placeholders, else completed with Piko's flags.
+ * Returns the command lines for a third-party server and agent. Port placeholders are substituted.
+ * A command without placeholders gets Piko's flags appended instead.
  */
 export function peerCommands({ server, agent, header }: PeerCommands): PairCommands {
   const endpointId = header.slice(header.indexOf(':') + 1).trim()
@@ -81,8 +88,8 @@ export function peerCommands({ server, agent, header }: PeerCommands): PairComma
     agent: (ports, backend) => {
       if (isTemplate(agent)) return fill(agent, { ...ports, backend })
       const [program = '', ...given] = words(agent)
-      // The command may be `piko agent` or `piko agent http my-endpoint 3000`: only its flags are
-      // kept.
+      // The command may be `piko agent` or `piko agent http my-endpoint 3000`. Keep only the
+      // program and its flags, and replace the positional arguments.
       const flags = given.filter((word) => word.startsWith('--'))
       return [program, ...agentWords(endpointId, ports, backend), ...flags]
     },
@@ -95,7 +102,7 @@ function agentWords(endpointId: string, ports: ServerPorts, backendPort: number)
   return ['agent', 'http', endpointId, `127.0.0.1:${backendPort}`, '--connect.url', url]
 }
 
-/** The flags for the ports of a server. */
+/** Returns the `bind-addr` flags for all of a server's ports. */
 export function bindFlags(ports: ServerPorts): string[] {
   const sections = {
     proxy: ports.proxy,

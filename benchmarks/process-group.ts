@@ -7,10 +7,10 @@ import { join } from 'node:path'
 import { withDescendants } from './process-usage.ts'
 import { SEARCH_PATH } from './requirements.ts'
 
-/** The number of a processor core, or those of several. */
+/** One CPU core index, or a list of them. */
 export type Cores = number | readonly number[]
 
-/** A running program, and the file of its output. */
+/** A child process and the path of its log file. */
 export interface Running {
   readonly name: string
   readonly pid: number
@@ -18,15 +18,15 @@ export interface Running {
   readonly logPath: string
 }
 
-/** How long a program may take to exit after SIGTERM. */
+/** How long a process has to exit after SIGTERM before it gets SIGKILL. */
 const LEAVE_MS = 3_000
 
 /**
- * The programs of a run and their folder. All of them end with `close`, or when this process exits
- * for any reason; each by its own pid.
+ * Manages the child processes and the temporary directory of a benchmark run. The children are
+ * killed by PID on `close`, or when this process exits.
  */
 export class ProcessGroup {
-  /** For configurations and logs. Workers of nginx can read it. */
+  /** The temporary directory for configuration and log files. It is readable by nginx workers. */
   readonly folder = mkdtempSync(join(tmpdir(), 'piko-bench-'))
   private readonly running = new Set<Running>()
   private readonly atExit = (): void => this.killAll()
@@ -36,7 +36,7 @@ export class ProcessGroup {
     process.once('exit', this.atExit)
   }
 
-  /** Starts a program on one core or several, with its output in a file. */
+  /** Starts a process pinned to `cores`, with its stdout and stderr redirected to a log file. */
   start(name: string, cores: Cores, command: readonly string[]): Running {
     const logPath = join(this.folder, `${name}.log`)
     const log = openSync(logPath, 'a')
@@ -46,18 +46,19 @@ export class ProcessGroup {
       stdio: ['ignore', log, log],
     })
     closeSync(log)
-    // A missing command never becomes ready, and its log has the message of taskset.
+    // A missing executable is detected later: the readiness check fails, and the log contains the
+    // error from taskset.
     const started = { name, pid: child.pid ?? -1, child, logPath }
     this.running.add(started)
     return started
   }
 
-  /** Stops programs and waits for their exit. */
+  /** Stops the given processes (by default, all of them) and waits for them to exit. */
   async stop(processes: Iterable<Running> = [...this.running]): Promise<void> {
     await Promise.all([...processes].map(async (running) => this.stopOne(running)))
   }
 
-  /** Stops everything and removes the folder. */
+  /** Stops all processes and removes the temporary directory. */
   async close(): Promise<void> {
     await this.stop()
     process.off('exit', this.atExit)
@@ -77,8 +78,8 @@ export class ProcessGroup {
   }
 
   private killAll(): void {
-    // Includes loads and counters, which are not in the list, and workers of nginx, which outlive a
-    // killed master.
+    // Kill all descendants, not just the tracked processes. This covers load generators and perf,
+    // as well as nginx workers, which would outlive a killed master.
     for (const pid of withDescendants([process.pid])) if (pid !== process.pid) kill(pid)
     this.removeFolder()
   }
@@ -88,12 +89,12 @@ export class ProcessGroup {
   }
 }
 
-/** Ends a process, or with a negative number a group of processes. */
+/** Sends SIGKILL to a process, or to a process group if `pid` is negative. */
 export function kill(pid: number): void {
   try {
     process.kill(pid, 'SIGKILL')
   } catch {
-    // The process has already ended.
+    // The process has already exited.
   }
 }
 
@@ -105,7 +106,7 @@ export function hasEnded({ child }: Running): boolean {
   return !isAlive(child)
 }
 
-/** The last lines of a program's log, which show why it did not start. */
+/** Returns the last lines of a process's log, to help diagnose a failed start. */
 export function lastWords({ logPath }: Running): string {
   return readFileSync(logPath, 'utf8').trimEnd().split('\n').slice(-5).join('\n')
 }

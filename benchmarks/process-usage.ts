@@ -1,15 +1,15 @@
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs'
 
-/** Linux reports processor time in hundredths of a second. */
+/** The length of a clock tick. Linux reports CPU time in ticks of 10 ms. */
 const TICK_US = 10_000
 
-/** The processes and all their descendants, such as workers of nginx, by pid. */
+/** Returns the given PIDs and those of all their descendants, such as nginx workers. */
 export function withDescendants(pids: readonly number[]): number[] {
   const found = new Set(pids)
   const parents = readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
     .map((name) => [Number(name), parentOf(Number(name))] as const)
-  // Repeated until no more are found, because a child may have a lower pid than its parent.
+  // Repeat until the set stops growing, because a child can have a lower PID than its parent.
   for (let before = -1; before !== found.size;) {
     before = found.size
     for (const [pid, parent] of parents) if (found.has(parent)) found.add(pid)
@@ -17,7 +17,10 @@ export function withDescendants(pids: readonly number[]): number[] {
   return [...found]
 }
 
-/** The user and system time of all threads of the processes since their start. */
+/**
+ * Returns the total CPU time (user and system, all threads) that the processes have used since they
+ * started.
+ */
 export function cpuUs(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => {
     const fields = statFields(pid)
@@ -25,36 +28,36 @@ export function cpuUs(pids: readonly number[]): number {
   }, 0)
 }
 
-/** The user and system time of the children of this process that have ended. */
+/** Returns the CPU time (user and system) used by this process's children that have exited. */
 export function endedChildrenCpuUs(): number {
   const fields = statFields(process.pid)
   return (Number(fields[13]) + Number(fields[14])) * TICK_US
 }
 
-/** The highest resident memory of a single process since `resetPeak`, in bytes. */
+/** Returns the highest peak RSS among the processes since `resetPeak`, in bytes. */
 export function peakRssBytes(pids: readonly number[]): number {
   return Math.max(0, ...pids.map((pid) => statusBytes(pid, 'VmHWM')))
 }
 
-/** The current resident memory, in bytes. */
+/** Returns the current RSS of a process, in bytes. */
 export function rssBytes(pid: number): number {
   return statusBytes(pid, 'VmRSS')
 }
 
-/** Resets the peak to the current resident memory. */
+/** Resets each process's peak RSS to its current RSS. */
 export function resetPeak(pids: readonly number[]): void {
   for (const pid of pids) {
     try {
       writeFileSync(`/proc/${pid}/clear_refs`, '5')
     } catch {
-      // Not permitted for a process of another user: its peak is then that of its whole life.
+      // Not permitted for another user's process. Its peak RSS then covers its whole lifetime.
     }
   }
 }
 
 /**
- * Watches this process and its descendants. The result returns the largest share of the time since
- * then for which one of their threads was ready to run and had no processor.
+ * Starts measuring CPU contention for this process and its descendants. The returned function gives
+ * the largest fraction of the elapsed time that any thread spent runnable but waiting for a CPU.
  */
 export function watchWaiting(): () => number {
   const pids = withDescendants([process.pid])
@@ -65,7 +68,10 @@ export function watchWaiting(): () => number {
   }
 }
 
-/** The second field of `schedstat` is the time on a run queue, in nanoseconds. */
+/**
+ * Returns each thread's run queue wait time. The second field of `schedstat` holds it in
+ * nanoseconds.
+ */
 function waitedMsByThread(pid: number): [string, number][] {
   try {
     return readdirSync(`/proc/${pid}/task`).map((id) => {
@@ -73,7 +79,7 @@ function waitedMsByThread(pid: number): [string, number][] {
       return [id, Number(fields[1]) / 1e6]
     })
   } catch {
-    return [] // It has ended meanwhile.
+    return [] // The process has already exited.
   }
 }
 
@@ -88,13 +94,13 @@ function parentOf(pid: number): number {
   try {
     return Number(statFields(pid)[1])
   } catch {
-    return 0 // It has ended meanwhile.
+    return 0 // The process has already exited.
   }
 }
 
 /**
- * The fields of /proc/pid/stat (proc(5)) from the state on. The name before it may contain blanks
- * and brackets.
+ * Returns the fields of /proc/pid/stat (see proc(5)), starting at `state`. The command name before
+ * it is skipped, because it may contain spaces and parentheses.
  */
 function statFields(pid: number): string[] {
   const line = readFileSync(`/proc/${pid}/stat`, 'utf8')

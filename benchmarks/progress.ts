@@ -3,8 +3,8 @@ import { formatDuration } from '../src/std/duration.ts'
 const CLEAR_LINE = '\r\u001B[2K'
 
 /**
- * Shows the current measurement on stderr: one line that is rewritten on a terminal, else one line
- * for each.
+ * Prints progress to stderr. On a terminal, a single line is updated in place. Otherwise each step
+ * gets its own line.
  */
 export class Progress {
   private readonly total: number
@@ -26,7 +26,7 @@ export class Progress {
     if (this.isTerminal) process.stderr.write(CLEAR_LINE)
   }
 
-  /** The estimated remaining time. All steps take about equally long. */
+  /** Formats the estimated remaining time, assuming that all steps take about equally long. */
   private rest(): string {
     if (this.done < 3) return ''
     const perStepMs = (performance.now() - this.startedMs) / this.done

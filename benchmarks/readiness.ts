@@ -8,7 +8,7 @@ import type { Running } from './process-group.ts'
 
 interface Target {
   readonly name: string
-  /** The loopback unless given. */
+  /** Defaults to the loopback address. */
   readonly host?: string
   readonly port: number
   readonly isTls?: boolean
@@ -19,14 +19,20 @@ const LOCAL = '127.0.0.1'
 const READY_TIMEOUT_MS = 20_000
 const RETRY_MS = 50
 
-/** Waits until a request gets 200. Throws a BenchError with the last log lines of the programs. */
+/**
+ * Waits until the target responds with 200. On timeout, or if one of its processes exits, throws a
+ * BenchError that includes the last log lines.
+ */
 export async function answering(
   target: Target & { readonly header: string | undefined },
 ): Promise<void> {
   return until(target, async () => statusOf(target, target.header), '200')
 }
 
-/** Waits until a port accepts connections. Throws a BenchError with the last log lines. */
+/**
+ * Waits until the target's port accepts connections. On timeout, or if one of its processes exits,
+ * throws a BenchError that includes the last log lines.
+ */
 export async function listening(target: Target): Promise<void> {
   return until(target, async () => dial(target), 'connected')
 }
@@ -66,7 +72,7 @@ async function statusOf(target: Target, header: string | undefined): Promise<str
   })
 }
 
-/** `x-piko-endpoint: bench` as an object. */
+/** Parses a header line such as `x-piko-endpoint: bench` into a headers object. */
 export function headersOf(header: string | undefined): Record<string, string> {
   if (header === undefined) return {}
   const colon = header.indexOf(':')

@@ -7,17 +7,17 @@ import { ProcessGroup, hasEnded, lastWords } from './process-group.ts'
 import { rssBytes, cpuUs } from './process-usage.ts'
 
 /**
- * Measures what many shared records cost: the processor time of a write in a cluster of two nodes
- * with `state_dir`, and the start of a node that has to fetch them all.
+ * Measures how a large number of replicated records affects a two-node cluster with `state_dir`:
+ * the CPU time per write, and the startup time of a node that must fetch all records.
  */
 
 const PROGRAM = [process.execPath, resolve('build/piko.cjs'), 'server']
 const SECRET = '--cluster.secret=the-secret-of-a-benchmark-on-loopback'
 const COUNTS = [1_000, 10_000, 100_000]
-/** The first writes are not counted: the code is being compiled. */
+/** Warm-up writes, which are not measured because the JIT compiler is still optimizing the code. */
 const WARM_WRITES = 1_000
 const WRITES = 3_000
-/** The wait until the garbage of the start is collected. */
+/** How long to wait for the nodes to garbage-collect the memory used during startup. */
 const SETTLE_MS = 3_000
 
 async function measure(group: ProcessGroup, count: number): Promise<void> {
@@ -77,7 +77,10 @@ function writeRevocations(folder: string, count: number): void {
   writeFileSync(join(folder, 'records.json'), JSON.stringify({ savedAtMs: nowMs, records }))
 }
 
-/** Revokes tokens anew, one after the other, so that the number of records stays. */
+/**
+ * Sends `count` revocations sequentially. The tokens are already revoked, so the number of records
+ * stays constant.
+ */
 async function revoke(admin: string, count: number): Promise<void> {
   for (let i = 0; i < count; i++) {
     const response = await fetch(`${admin}/api/v1/tokens/revoke`, {

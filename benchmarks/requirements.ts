@@ -2,17 +2,22 @@ import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { BenchError } from './bench-error.ts'
 
-/** Programs that the benchmark needs, and their Debian packages. */
+/** Maps each required program to the Debian package that provides it. */
 const PACKAGES: Readonly<Record<string, string>> = {
   nginx: 'nginx-light',
   wrk: 'wrk',
   taskset: 'util-linux',
 }
 
-/** Debian installs servers in folders that only root has in PATH. */
+/**
+ * PATH plus the sbin directories. Debian installs servers there, but only root has them in PATH.
+ */
 export const SEARCH_PATH = `${process.env['PATH'] ?? ''}:/usr/local/sbin:/usr/sbin:/sbin`
 
-/** Throws a BenchError that names what is missing and how to get it. */
+/**
+ * Checks the benchmark's prerequisites. Throws a BenchError that says what is missing and how to
+ * install it.
+ */
 export function checkRequirements(piko: string): void {
   if (process.platform !== 'linux') {
     throw new BenchError('the benchmark runs on Linux: it reads the cost of processes from /proc')
@@ -32,8 +37,8 @@ export function isInstalled(program: string): boolean {
 }
 
 /**
- * The version in the output of a program. `nginx -v` writes it to stderr, and `wrk -v` exits with
- * an error.
+ * Returns a program's version number. Searches stderr too and ignores the exit code, because
+ * `nginx -v` prints to stderr and `wrk -v` exits with an error.
  */
 export function versionOf(program: string, flag: string): string {
   const { stdout, stderr } = spawnSync(program, [flag], {

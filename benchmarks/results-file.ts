@@ -7,7 +7,7 @@ import { versionOf } from './requirements.ts'
 import type { CellResult } from './sample.ts'
 import { summarize } from './summary.ts'
 
-/** The date, machine and versions of a measurement. */
+/** Describes the benchmark environment: date, commit, machine and tool versions. */
 export function surroundings() {
   return {
     date: new Date().toISOString(),
@@ -17,7 +17,7 @@ export function surroundings() {
       cores: cpus().length,
       memoryBytes: totalmem(),
       kernel: release(),
-      /** Above 2, other programs were running as well. */
+      /** A value above 2 means that other programs were running during the benchmark. */
       loadAverage: loadavg(),
     },
     versions: {
@@ -28,7 +28,7 @@ export function surroundings() {
   }
 }
 
-/** Writes all samples to `<date>-<commit>.json` and returns its path. */
+/** Writes all samples to `<date>-<commit>.json` and returns the file's path. */
 export function saveResults(
   folder: string,
   options: BenchOptions,
@@ -51,7 +51,10 @@ export function saveResults(
   return path
 }
 
-/** The short id of the checked-out commit, with `-dirty` if files differ from it. */
+/**
+ * Returns the short hash of the current commit, with a `-dirty` suffix if there are uncommitted
+ * changes.
+ */
 function commit(): string {
   const { status, stdout } = spawnSync('git', ['describe', '--always', '--dirty', '--exclude=*'], {
     encoding: 'utf8',

@@ -17,16 +17,20 @@ import { syscallsPerRequest } from './syscalls.ts'
 
 const WARM_UP_SECONDS = 1
 
-/** After this number of requests, JavaScript is fully compiled. A busy machine takes longer. */
+/**
+ * The number of requests needed to fully warm up the JIT compiler. This is a count because the time
+ * needed depends on machine load.
+ */
 const COMPILED_REQUESTS = 20_000
 const COMPILE_SECONDS_MAX = 8
 
 /**
- * Runs all cells. In a cell, the contenders alternate: the speed of a shared machine changes by a
- * factor of two within minutes, so only adjacent measurements are comparable.
+ * Runs all workloads (cells). Within a workload, the setups under test (A to D) are interleaved.
+ * The speed of a shared machine can change by a factor of two within minutes, so only adjacent
+ * measurements are comparable.
  *
- *     once:    A B C D until compiled
- *     cell 1:  warm A B C D   A B C D   A B C D   A B C D   syscalls A B C D
+ *     once:    A B C D (JIT warm-up)
+ *     cell 1:  warm-up A B C D   A B C D   A B C D   A B C D   syscalls A B C D
  *     cell 2:  …
  */
 export class Rounds {
@@ -46,7 +50,7 @@ export class Rounds {
     this.progress = progress
   }
 
-  /** The number of steps that `run` reports. */
+  /** Returns the number of progress steps that `run` will report. */
   static steps(options: BenchOptions, names: readonly ContenderName[]): number {
     const series = options.cells.flatMap((cell) =>
       names.filter((name) => takesPart(options, name, cell)),
@@ -65,7 +69,10 @@ export class Rounds {
     ]
   }
 
-  /** Runs the cells of one origin with their own contenders. */
+  /**
+   * Starts one kind of origin and a fresh set of proxies for it, runs `cells` against them, and
+   * stops them.
+   */
   private async phase(
     origin: 'origin' | 'tls' | 'sink',
     cells: readonly Cell[],
@@ -127,7 +134,7 @@ export class Rounds {
     return { cell, series }
   }
 
-  /** One sample of each contender. */
+  /** Takes one sample from each setup under test. */
   private async round(
     cell: Cell,
     contenders: readonly Contender[],
@@ -144,7 +151,7 @@ export class Rounds {
   }
 }
 
-/** Sends small requests until the program is compiled. */
+/** Sends small requests to warm up the JIT compiler of the setup under test. */
 async function compile(contender: Contender): Promise<void> {
   const cell = { kind: 'requests', name: '', sizeBytes: 100, connections: 32, fields: [] } as const
   let served = 0
@@ -155,8 +162,8 @@ async function compile(contender: Contender): Promise<void> {
 }
 
 /**
- * Whether a contender runs in a cell. By default, `relayed` and `http2` run only in two cells,
- * to keep the run short.
+ * Returns whether a setup runs the given workload. By default, `relayed` and `http2` run only two
+ * workloads, to keep the benchmark short.
  */
 function takesPart(options: BenchOptions, name: ContenderName, cell: Cell): boolean {
   if (hasTls(cell) && ['direct', 'http2', 'peer'].includes(name)) return false

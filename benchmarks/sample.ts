@@ -9,25 +9,25 @@ import { cpuUs, peakRssBytes, resetPeak } from './process-usage.ts'
 import { streamLoad } from './stream-load.ts'
 import { wrkLoad, type LoadResult } from './wrk-load.ts'
 
-/** The measurements of one contender in one round of a cell. */
+/** The measurements from one round of one workload against one setup. */
 export interface Sample {
-  /** Processor time of all its processes per request, or per GiB of a stream. */
+  /** The CPU time of all the setup's processes, per request or per GiB streamed. */
   readonly cpuUs: number
-  /** Requests per second, or MB/s of a stream. */
+  /** Throughput in requests per second, or in MB/s for a stream. */
   readonly rate: number
   readonly p50Us?: number
   readonly p99Us?: number
   readonly failed: number
-  /** The peak of its largest process. */
+  /** The peak RSS of the setup's largest process. */
   readonly peakRssBytes: number
 }
 
-/** All measurements of one contender in one cell. */
+/** All measurements of one workload against one setup. */
 export interface Series {
   readonly contender: ContenderName
-  /** One per round. */
+  /** One sample per round. */
   readonly samples: Sample[]
-  /** For each process; undefined if they cannot be counted. */
+  /** Syscalls per request for each process, or undefined if syscalls were not counted. */
   syscalls: readonly number[] | undefined
 }
 
@@ -55,7 +55,10 @@ export async function takeSample(
   }
 }
 
-/** The result of a load. `units` are requests, or one stream; NaN if it failed. */
+/**
+ * The result of running a workload. `units` is the number of requests. For a stream it is 1, or NaN
+ * if the transfer failed.
+ */
 interface Load extends Pick<Sample, 'p50Us' | 'p99Us' | 'failed'> {
   readonly units: number
   readonly durationUs: number
@@ -71,7 +74,10 @@ async function runLoad(contender: Contender, cell: Cell, seconds: number): Promi
   return { units: hasFailed ? Number.NaN : 1, durationUs, failed: hasFailed ? 1 : 0 }
 }
 
-/** Sends the requests of a cell for some seconds, in the protocol of the contender. */
+/**
+ * Generates request load for `seconds`, using the load generator that suits the workload and the
+ * setup's protocol.
+ */
 export async function requestLoad(
   contender: Contender,
   cell: RequestCell,

@@ -1,18 +1,21 @@
 import { BenchError } from './bench-error.ts'
 
-/** A number of workers, and the cores on which it is measured. */
+/**
+ * A worker count to benchmark, and the CPU cores assigned to the node and to the other processes.
+ */
 export interface Plan {
   readonly workers: number
   readonly node: readonly number[]
-  /** For the agent, the service and the load. */
+  /** The CPU cores for the agent, the service and the load generator. */
   readonly others: readonly number[]
-  /** The others have to use cores of the node. */
+  /** True if the node has to share its CPU cores with the other processes. */
   readonly isShared: boolean
 }
 
 /**
- * Divides the cores for each number of workers; by default the powers of two up to half of the
- * cores, and at least two. Throws a BenchError when the machine cannot measure a number.
+ * Assigns CPU cores for each worker count. The default counts are the powers of two up to half the
+ * number of cores, and always include 1 and 2. Throws a BenchError if a count is invalid or the
+ * machine has too few cores.
  *
  *     8 cores, 2 workers:   node 0 1   others 2 3 4 5 6 7
  *     2 cores, 2 workers:   node 0 1   others 0 1

@@ -30,13 +30,16 @@ The node has as many cores as workers; the agent, the service and the load have 
 fewer cores than that they share, and the table says so.
 `
 
-/** Before each sample: connections open, and the code is compiled. */
+/**
+ * The warm-up before each sample, during which connections open and the JIT compiler optimizes the
+ * code.
+ */
 const WARM_UP_SECONDS = 2
 
 const CELL = { kind: 'requests', name: 'scaling', sizeBytes: 1_024, fields: [] } as const
 
 interface Sample {
-  /** Processor time of the whole node for each request. */
+  /** The node's CPU time per request, summed over all its processes. */
   readonly cpuUs: number
   /** Requests per second. */
   readonly rate: number
@@ -68,7 +71,7 @@ async function main(argv: readonly string[]): Promise<void> {
     connections: Number(values.connections),
     seconds: Number(values.seconds),
   }
-  // In rounds, so that a change of the machine's speed concerns every number of workers.
+  // Interleave the worker counts, so that changes in machine speed affect all of them equally.
   for (let round = 1; round <= Number(values.rounds); round++) {
     for (const plan of plans) {
       console.error(`round ${round} of ${values.rounds}, workers: ${plan.workers}`)
@@ -111,7 +114,10 @@ async function measure(
   }
 }
 
-/** Starts a node, an agent with as many processes, and its service. Resolves when they serve. */
+/**
+ * Starts a node, an agent with the same number of workers, and the origin. Resolves once they are
+ * ready to serve requests.
+ */
 async function startPiko(group: ProcessGroup, plan: Plan, piko: string) {
   const ports = await serverPorts()
   const { backend } = await freePorts('backend')
@@ -128,7 +134,7 @@ async function startPiko(group: ProcessGroup, plan: Plan, piko: string) {
   return { port, header, node }
 }
 
-/** Resolves when each process of the agent has its tunnel. */
+/** Waits until every agent worker has opened its tunnel. */
 async function tunnelsOpen({ admin }: ServerPorts, count: number): Promise<void> {
   const read = async (): Promise<number> => {
     const response = await fetch(`http://127.0.0.1:${admin}/status/upstream/endpoints`)
@@ -137,7 +143,7 @@ async function tunnelsOpen({ admin }: ServerPorts, count: number): Promise<void>
   while ((await read()) < count) await delay(50)
 }
 
-/** The cores that this process may use. */
+/** Returns the CPU cores in this process's affinity mask. */
 function allowedCores(): number[] {
   const [, list = ''] =
     /^Cpus_allowed_list:\s+(\S+)$/m.exec(readFileSync('/proc/self/status', 'utf8')) ?? []
@@ -178,7 +184,7 @@ function print(samples: ReadonlyMap<Plan, readonly Sample[]>): void {
   console.log('\ncould carry/s: what the node would carry if its cores did nothing else.')
 }
 
-// The process group ends its programs when this process exits.
+// Exit on a signal, so that the exit handler of `ProcessGroup` kills the child processes.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130))
 
 try {

@@ -25,15 +25,18 @@ interface Start {
   readonly isEndless: boolean
 }
 
-/** The runs of one command. */
+/** A command and its measurements across all runs. */
 interface Runs extends Start {
   readonly name: string
   readonly wallMs: number[]
-  /** Of all runs. Linux counts in steps of 10 ms, so only the sum is exact. */
+  /**
+   * The total CPU time of all runs. Linux counts in 10 ms ticks, which is too coarse for a single
+   * run.
+   */
   cpuUs: number
 }
 
-/** How often `forward stdio` may fail while the agent connects. */
+/** The maximum number of `forward stdio` attempts while waiting for the agent to connect. */
 const TRIES_MAX = 50
 
 async function main(argv: readonly string[]): Promise<void> {
@@ -67,7 +70,10 @@ function runsOf(name: string, start: Start): Runs {
   return { name, ...start, wallMs: [], cpuUs: 0 }
 }
 
-/** Starts a node, an agent and a service that greets; returns the command that reaches it. */
+/**
+ * Starts a node, an agent and a TCP service that sends a greeting. Returns the `forward stdio`
+ * command that connects to the service.
+ */
 async function startEndpoint(group: ProcessGroup, piko: string): Promise<Start> {
   const service = createServer((socket) =>
     socket
@@ -101,8 +107,8 @@ async function measure(runs: Runs): Promise<void> {
 }
 
 /**
- * Runs Node until it ends. A program that `isEndless` is killed at its first byte of output.
- * Undefined when it fails.
+ * Runs Node with `args` and returns the wall-clock time until it exits, or undefined on failure. If
+ * `isEndless` is set, the process is timed until its first output and then killed.
  */
 async function runMs({ args, isEndless }: Start): Promise<number | undefined> {
   const startMs = performance.now()
@@ -132,7 +138,7 @@ function report(all: readonly Runs[]): void {
   console.log('NODE_EXTRA_CA_CERTS is set. Node reads it at each start, which lowers the ratios.')
 }
 
-// The process group ends its programs when this process exits.
+// Exit on a signal, so that the exit handler of `ProcessGroup` kills the child processes.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130))
 
 try {

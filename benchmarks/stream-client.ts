@@ -3,9 +3,10 @@ import { STREAM_BYTES } from './cells.ts'
 import { CountedResponse, requestHead } from './counted-response.ts'
 
 /**
- * The load of the stream cells, as a separate program: `stream-client.ts <down|up> <port> [header]`
- * transfers one GiB and prints the duration in microseconds. It exits with 1 if a byte is missing.
- * It has its own minimal HTTP client, because node:http would be slower than the measured programs.
+ * The load generator for the streaming workloads, run as a separate process.
+ * `stream-client.ts <down|up> <port> [header]` transfers 1 GiB and prints the duration in
+ * microseconds. It exits with code 1 if the transfer is incomplete. It uses a minimal HTTP client,
+ * because node:http would be slower than the proxies being measured.
  */
 async function transfer(direction: string, port: number, header?: string): Promise<number> {
   const startedMs = performance.now()
@@ -14,7 +15,7 @@ async function transfer(direction: string, port: number, header?: string): Promi
   return Math.round((performance.now() - startedMs) * 1_000)
 }
 
-/** Downloads a body. Returns its length, or -1 if Content-Length differs. */
+/** Downloads the body and returns its length, or -1 if the length does not match Content-Length. */
 async function download(port: number, header?: string): Promise<number> {
   const answer = new CountedResponse()
   const head = requestHead(`GET /${STREAM_BYTES}`, header, [])
@@ -23,7 +24,8 @@ async function download(port: number, header?: string): Promise<number> {
 }
 
 /**
- * Uploads zeros as fast as possible. The response is the number of bytes that the sink received.
+ * Uploads zeros as fast as possible. Returns the number of bytes that the sink reports having
+ * received.
  */
 async function upload(port: number, header?: string): Promise<number> {
   const answer = new CountedResponse()
@@ -51,7 +53,8 @@ async function exchange(
 ): Promise<void> {
   const buffer = Buffer.allocUnsafeSlow(512 * 1024)
   return new Promise((resolve, reject) => {
-    // One buffer for all reads, because an allocation for each would cost more than the read.
+    // Reuse one buffer for all reads, because allocating a buffer would cost more than the read
+    // itself.
     const onRead = (length: number): boolean => {
       answer.push(buffer.subarray(0, length))
       if (answer.isComplete) resolve()
@@ -66,5 +69,5 @@ async function exchange(
 
 const [direction = '', port = '', header] = process.argv.slice(2)
 console.log(await transfer(direction, Number(port), header))
-// The other side keeps the connection open, which would keep this process running.
+// Exit explicitly. The server keeps the connection open, which would keep this process alive.
 process.exit()

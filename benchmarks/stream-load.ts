@@ -7,12 +7,15 @@ import type { StreamCell } from './cells.ts'
 import type { Contender } from './contender.ts'
 import type { ProcessGroup, Running } from './process-group.ts'
 
-/** A transfer that is slower than 10 MB/s has failed. */
+/** The timeout for a 1 GiB transfer, which corresponds to about 10 MB/s. */
 const TIMEOUT_MS = 100_000
 
 const run = promisify(execFile)
 
-/** The command for a TypeScript program in this folder, with the flags of this process. */
+/**
+ * Builds the command line that runs a TypeScript file in this directory, with the same Node flags
+ * as this process.
+ */
 function program(name: string, ...args: readonly string[]): string[] {
   const path = fileURLToPath(new URL(name, import.meta.url))
   return [process.execPath, ...process.execArgv, path, ...args]
@@ -23,7 +26,8 @@ export function startSink(group: ProcessGroup, port: number): Running {
 }
 
 /**
- * Transfers one GiB through a contender. Returns the duration in microseconds; NaN if it failed.
+ * Transfers 1 GiB through the setup under test. Returns the duration in microseconds, or NaN on
+ * failure.
  */
 export async function streamLoad(
   { port, header }: Pick<Contender, 'port' | 'header'>,

@@ -2,27 +2,27 @@ import type { CellResult, Series } from './sample.ts'
 import type { Cell } from './cells.ts'
 import type { ContenderName } from './options.ts'
 
-/** The median and the range of some numbers. */
+/** The median, minimum and maximum of a set of samples. */
 export interface Spread {
   readonly median: number
   readonly min: number
   readonly max: number
 }
 
-/** One row of the table. */
+/** One row of a result table: the summarized measurements of one setup. */
 export interface Row {
   readonly contender: ContenderName
   readonly cpuUs: Spread
-  /** Its processor time as a multiple of that of two nginx. */
+  /** This setup's CPU time divided by that of two chained nginx proxies. */
   readonly vsNginx2: Spread | undefined
-  /** Piko's processor time as a multiple of this contender's. */
+  /** Piko's CPU time divided by this setup's. */
   readonly pikoVs: Spread | undefined
   readonly rate: Spread
   readonly p50Us: number | undefined
   readonly p99Us: number | undefined
   readonly failed: number
   readonly peakRssBytes: number
-  /** Per request, for each process. */
+  /** Syscalls per request, for each process. */
   readonly syscalls: readonly number[] | undefined
 }
 
@@ -52,10 +52,13 @@ export function summarize({ cell, series }: CellResult): CellSummary {
   return { cell, rows }
 }
 
-/** What two contenders are compared by. */
+/** A metric by which two setups can be compared. */
 export type Measure = 'cpuUs' | 'rate' | 'p99Us'
 
-/** The ratio between samples of the same round; undefined unless both went through proxies. */
+/**
+ * Compares two series by dividing samples from the same round. Returns undefined if either series
+ * is missing or is `direct` (no proxy).
+ */
 export function ratio(
   one: Series | undefined,
   base: Series | undefined,
@@ -67,7 +70,7 @@ export function ratio(
   return spread(one.samples.map((_, round) => at(one, round) / at(base, round)))
 }
 
-/** Ignores failed samples, which are NaN. */
+/** Returns the median, minimum and maximum of `values`. Ignores failed samples, which are NaN. */
 export function spread(values: readonly number[]): Spread {
   const sorted = values.filter(Number.isFinite).sort((a, b) => a - b)
   const middle = (sorted.length - 1) / 2

@@ -8,7 +8,7 @@ import { requestLoad } from './sample.ts'
 const EVENT = ['-e', 'raw_syscalls:sys_enter', '-x', ',']
 const ENV = { ...process.env, PATH: SEARCH_PATH }
 
-/** Why syscalls cannot be counted on this machine; undefined if they can. */
+/** Returns the reason why perf cannot count syscalls on this machine, or undefined if it can. */
 export function whyNoSyscalls(): string | undefined {
   if (!isInstalled('perf')) return 'perf is not installed (apt-get install linux-perf)'
   const { status, stderr } = spawnSync('perf', ['stat', ...EVENT, 'true'], {
@@ -22,8 +22,8 @@ export function whyNoSyscalls(): string | undefined {
 }
 
 /**
- * Syscalls per request of each process that makes any. This is a separate run, because counting
- * takes time.
+ * Returns the syscalls per request for each active process. Uses a separate run, because counting
+ * adds overhead.
  */
 export async function syscallsPerRequest(
   contender: Contender,
@@ -32,7 +32,7 @@ export async function syscallsPerRequest(
   const counters = contender.pids.map((pid) => new SyscallCounter(pid))
   const { requests } = await requestLoad(contender, cell, 1)
   const counts = await Promise.all(counters.map(async (counter) => counter.stop()))
-  // Excludes the masters of nginx, which only wait.
+  // Exclude the nginx master processes, which are idle.
   return counts.map((count) => count / requests).filter((perRequest) => perRequest > 0.01)
 }
 

@@ -55,7 +55,7 @@ const STREAM_COLUMNS: readonly Column[] = [
   FAILED,
 ]
 
-/** Formats a cell as a table with medians (min–max). */
+/** Formats the results of one workload as a table, showing values as "median (min–max)". */
 export function renderCell({ cell, rows }: CellSummary): string {
   const columns = cell.kind === 'stream' ? STREAM_COLUMNS : REQUEST_COLUMNS
   const grid = [

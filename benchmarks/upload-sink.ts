@@ -1,8 +1,8 @@
 import { createServer } from 'node:http'
 
 /**
- * The origin of uploads, as a separate program: `upload-sink.ts <port>`. It responds with the
- * number of received bytes after the last one, so that the whole upload is measured.
+ * The origin server for uploads, run as a separate process: `upload-sink.ts <port>`. It responds
+ * with the byte count only after reading the entire body, so the client times the whole upload.
  */
 const server = createServer({ keepAliveTimeout: 0, requestTimeout: 0 }, (request, response) => {
   let received = 0

@@ -6,20 +6,22 @@ import type { RequestCell } from './cells.ts'
 import type { Contender } from './contender.ts'
 import { SEARCH_PATH } from './requirements.ts'
 
-/** The result of one sample of requests. */
+/** The result of one load generator run. */
 export interface LoadResult {
   readonly requests: number
   readonly durationUs: number
   readonly p50Us?: number
   readonly p99Us?: number
-  /** Requests with an error, a status above 399, or a timeout. */
+  /** The number of requests that failed with a socket error, a 4xx or 5xx status, or a timeout. */
   readonly failed: number
 }
 
 const run = promisify(execFile)
 const REPORT = fileURLToPath(new URL('wrk-report.lua', import.meta.url))
 
-/** Runs wrk against a contender for some seconds, on the cores of this process. */
+/**
+ * Runs wrk against the setup under test for `seconds`. wrk inherits this process's CPU affinity.
+ */
 export async function wrkLoad(
   contender: Pick<Contender, 'port' | 'header' | 'isTls'>,
   cell: RequestCell,
@@ -35,7 +37,7 @@ export async function wrkLoad(
   return JSON.parse(line) as LoadResult
 }
 
-/** The fields and the URL of the requests, as wrk and h2load take them. */
+/** Returns the header and URL arguments for wrk and h2load, which use the same syntax. */
 export function requestArgs(
   { port, header, isTls }: Pick<Contender, 'port' | 'header' | 'isTls'>,
   { sizeBytes, fields }: RequestCell,

@@ -1,4 +1,4 @@
--- Prints the measurements of wrk as one line of JSON, after the last request.
+-- Prints wrk's results as one line of JSON when the run finishes.
 done = function(summary, latency)
   local errors = summary.errors
   io.write(string.format(

@@ -25,7 +25,10 @@ export class App {
     }, 1_000)
   }
 
-  /** Loads `signIn`. Older nodes don't serve sign-in.json and only support tokens. */
+  /**
+   * Fetches the available sign-in methods. Older nodes don't serve sign-in.json and only support
+   * tokens.
+   */
   async loadSignIn(): Promise<void> {
     const request = fetch('sign-in.json').then(async (response) =>
       response.ok ? response.json() : undefined,
@@ -61,7 +64,7 @@ export interface DocumentState<Document> {
   /** The latest response. Undefined until the first one arrives. */
   readonly value: Document | undefined
   readonly failure: ApiFailure | undefined
-  /** Refetches immediately. */
+  /** Refetches the response immediately. */
   readonly refresh: () => void
 }
 

@@ -23,7 +23,10 @@ export function parseRoute(hash: string): Route {
   return { path: path.split('/').map(decodeSegment), query: new URLSearchParams(search) }
 }
 
-/** Decodes a path segment. Malformed escapes, as in a mistyped or truncated link, are kept. */
+/**
+ * Percent-decodes a path segment. A malformed segment, as in a truncated link, is returned
+ * unchanged.
+ */
 function decodeSegment(segment: string): string {
   try {
     return decodeURIComponent(segment)

@@ -142,7 +142,7 @@ function StaleDataBanner({ cluster: { failure } }: { cluster: DocumentState<Clus
   const { documents, nowMs } = useApp()
   const { receivedAtMs } = documents.get('/cluster')
   if (failure === undefined) return null
-  // Reading the clock signal subscribes to it, so the age updates every second.
+  // Read `nowMs` only to subscribe to the signal, so that the age is re-rendered every second.
   const ageMs = nowMs.value > 0 ? Date.now() - receivedAtMs : 0
   return (
     <p class="banner" role="alert">
@@ -167,7 +167,7 @@ function WriteWarning(): JSX.Element | null {
             nodes stop. Check <code>state_dir</code>.
           </p>
         )}
-        {nodeList !== '' && <p>These nodes do not enforce your last change yet: {nodeList}.</p>}
+        {nodeList !== '' && <p>These nodes have not applied your last change yet: {nodeList}.</p>}
         {warnings.map((warning) => (
           <p key={warning}>Your last change was applied, but {warning}.</p>
         ))}

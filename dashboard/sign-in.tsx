@@ -4,10 +4,13 @@ import type { LoginDocument } from '../src/server/admin/admin-login.ts'
 import { useApp, useDocument } from './app.ts'
 import { toSentence } from './parts/state.tsx'
 
-/** The sign-in page. Offers single sign-on, a token form or both, as the admin port allows. */
+/**
+ * The sign-in page. Shows single sign-on, a token form or both, depending on the admin port's
+ * settings.
+ */
 export function SignIn(): JSX.Element | null {
   const app = useApp()
-  // The session may have expired since the page was loaded.
+  // Refetch the sign-in state, because the session may have expired since the page was loaded.
   useEffect(() => void app.loadSignIn(), [app])
   if (app.signIn.value === undefined) return null
   const { login, takes_tokens: takesTokens } = app.signIn.value

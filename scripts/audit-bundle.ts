@@ -6,8 +6,9 @@ import { listBundledPackages, findPackageDirectories } from './release/sbom.ts'
  * Runs `npm audit` on the packages in the bundle, and exits with its status. Arguments are passed
  * on to npm.
  *
- * The repository's lock file cannot tell bundled packages from test tools, since both are
- * development dependencies. So this writes a lock file with just the packages of the SBOM.
+ * The repository's lock file does not distinguish bundled packages from test tools, since both are
+ * development dependencies. This script therefore writes a lock file with only the packages in the
+ * SBOM.
  */
 const OUT = 'build/audit'
 

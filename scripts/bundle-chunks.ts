@@ -5,8 +5,8 @@ import { assert } from '../src/std/assert.ts'
 const SHEBANG = '#!/usr/bin/env node'
 
 /**
- * The chunk loader. Compiles and runs a chunk on first require, and caches its exports. The offsets
- * make stack trace positions refer to the bundle file.
+ * Source code of the chunk loader, which compiles and runs a chunk on first require and caches its
+ * exports. The line and column offsets make stack traces point into the bundle file.
  */
 const LOADER = String.raw`
 const { compileFunction } = require('node:vm');
@@ -60,8 +60,8 @@ const IMPORT = /\bimport(?:(?:\*as)? ([\w$]+)[, ])?(\{[\w$, ]*\})?(?:from)?("[\w
 const EXPORT = /export(?:\{([\w$, ]*)\}| default (.*));$/
 
 /**
- * Globals that each chunk caches in constants. Node defines them as getters, and calling those
- * costs 1 to 2 % of a request's time.
+ * Globals that each chunk caches in constants. Node defines them as getters, which would add 1 to 2
+ * % to the time per request.
  */
 const GLOBALS = ['Buffer', 'performance']
 
@@ -100,8 +100,9 @@ function toFunctionBody(module: string, { imports }: Metafile['outputs'][string]
 }
 
 /**
- * Escapes non-ASCII characters, which esbuild leaves in regular expressions. A single one makes
- * Node decode the whole file on a slow path and store it with two bytes per character.
+ * Escapes non-ASCII characters, which esbuild leaves in regular expressions. A single non-ASCII
+ * character makes Node decode the whole file on a slow path and store it with two bytes per
+ * character.
  */
 function escapeNonAscii(code: string): string {
   return code.replace(

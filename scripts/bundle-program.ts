@@ -11,12 +11,15 @@ const FILE = 'piko.cjs'
 /** Symlinks to the bundle. `pico` exists because the earliest documentation used that name. */
 const SYMLINKS = ['piko', 'pico'] as const
 
-/** bcrypt runs in a worker thread that is started from a source string, so it is inlined. */
+/**
+ * Path of the bcrypt library. Its source is inlined as a string, because it runs in a worker thread
+ * that is started from source code.
+ */
 const BCRYPT = 'node_modules/bcryptjs/umd/index.js'
 
 /**
- * Replaces `yaml` with getters that load its chunk on first use. Every command imports it
- * synchronously to read settings, but most run without a config file.
+ * An esbuild plugin that lazy-loads the `yaml` package on first use. Every command imports it
+ * synchronously to read settings, but most commands run without a config file.
  */
 const LAZY_YAML: Plugin = {
   name: 'lazy-yaml',
@@ -63,7 +66,8 @@ export async function bundleProgram(directory: string): Promise<BuiltPages> {
     minifySyntax: true,
     minifyWhitespace: true,
     legalComments: 'none',
-    // Define only strings. esbuild would turn an object into a module that every file imports.
+    // Use only string values here. esbuild would turn an object value into a module that every file
+    // imports.
     define: {
       PIKO_BUILD: JSON.stringify(JSON.stringify({ version, commit: getBuildCommit() })),
       PIKO_PAGES: JSON.stringify(JSON.stringify(pages)),

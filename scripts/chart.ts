@@ -5,7 +5,10 @@ import { requireTool, captureOutput, runScript } from './release/tools.ts'
 /** Lints the Helm charts and renders them to the plain manifests in deploy/kubernetes. */
 const KUBERNETES_VERSION = '1.31.0'
 
-/** Extra Helm flags per chart. The operator creates the Secret before applying the manifests. */
+/**
+ * Extra Helm flags per chart. The cluster Secret is not rendered, because users create it before
+ * applying the manifests.
+ */
 const VALUE_FLAGS: Readonly<Record<string, readonly string[]>> = {
   piko: ['--set', 'clusterSecret.existingSecret=piko-cluster'],
   'piko-agent': [],
@@ -20,7 +23,10 @@ const SECRET_INSTRUCTIONS = [
   '#   --from-literal=cluster-secret="$(head -c 36 /dev/urandom | base64)"',
 ]
 
-/** Rendered to a separate file, since clusters without the Prometheus Operator reject these. */
+/**
+ * The monitoring resources. They are rendered to a separate file, since clusters without the
+ * Prometheus Operator reject them.
+ */
 const MONITORING = {
   templates: ['podmonitor', 'alerts', 'dashboards'],
   values: ['podMonitor.enabled', 'prometheusRule.enabled', 'dashboards.enabled'],

@@ -14,7 +14,7 @@ await runScript(() => {
 })
 
 function requireContainerEngine(): void {
-  const hint = 'install one (apt-get install docker.io, or Docker Desktop) and start it'
+  const hint = 'install Docker (apt-get install docker.io, or Docker Desktop) and start it'
   if (!hasTool('docker')) throw new MissingToolError(`docker is not installed; ${hint}`)
   try {
     execFileSync('docker', ['version'], { stdio: 'ignore' })

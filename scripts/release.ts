@@ -64,7 +64,7 @@ function checkVersion(version: string): void {
     throw new MissingToolError('the version is missing or invalid; use make release VERSION=1.2.3')
   }
   if (version !== readPackageVersion()) {
-    const hint = `set it with npm version --no-git-tag-version ${version}`
+    const hint = `to release ${version}, run npm version --no-git-tag-version ${version}`
     throw new MissingToolError(`package.json has version ${readPackageVersion()}; ${hint}`)
   }
 }
@@ -154,6 +154,6 @@ function writeChecksums(): void {
   const { MINISIGN_KEY: key } = process.env
   if (key === undefined || key === '') return
   if (!hasTool('minisign'))
-    throw new MissingToolError('minisign is not installed; apt-get install minisign')
+    throw new MissingToolError('minisign is not installed; run apt-get install minisign')
   run('minisign', ['-S', '-s', key, '-m', join(out, 'checksums.txt')])
 }

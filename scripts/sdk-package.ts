@@ -10,7 +10,10 @@ import { dts } from 'rollup-plugin-dts'
 const ENTRY_POINTS = { index: 'src/sdk/index.ts', admin: 'src/sdk/admin/index.ts' } as const
 const OUT = 'dist/piko-client'
 
-/** Shared by both entry points, so that `error instanceof PikoError` works for either's errors. */
+/**
+ * The errors module is shared by both entry points, so that `error instanceof PikoError` works for
+ * errors from either entry point.
+ */
 const ERRORS_MODULE = 'src/sdk/connect/piko-error.ts'
 
 rmSync(OUT, { recursive: true, force: true })

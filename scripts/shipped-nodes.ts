@@ -1,8 +1,8 @@
 import { IMAGE_BUILDS, getNodeBinary, TARGETS } from './release/node-builds.ts'
 
 /**
- * Prints the path of each distinct Node binary that ships in this platform's image and executable,
- * one per line, so that tests can run on them. The first run downloads them.
+ * Prints the paths of the Node.js binaries that ship in this platform's image and executable, one
+ * per line, so that tests can run on them. The first run downloads the binaries.
  */
 const { platform, arch } = process
 const os = platform === 'win32' ? 'win' : platform

@@ -13,8 +13,8 @@ unsupported() {
   exit 3
 }
 
-[ "$(id -u)" = 0 ] || unsupported "this needs root"
-command -v apt-get >/dev/null || unsupported "this needs Debian's packages (apt-get)"
+[ "$(id -u)" = 0 ] || unsupported "root privileges are required"
+command -v apt-get >/dev/null || unsupported "apt-get is required"
 missing=()
 for package in $PACKAGES; do
   dpkg-query -W -f '${Status}' "$package" 2>/dev/null | grep -q 'ok installed' || missing+=("$package")
@@ -52,7 +52,7 @@ for _ in $(seq 60); do
 done
 if ! docker version >/dev/null 2>&1; then
   tail -3 "$work/docker.log"
-  unsupported "dockerd does not start"
+  unsupported "dockerd failed to start"
 fi
 
 echo "installing $HELM into a temporary directory"

@@ -15,8 +15,8 @@ unsupported() {
   exit 3
 }
 
-[ "$(id -u)" = 0 ] || unsupported "it needs root"
-[ -d /sys/fs/cgroup/cpu ] || unsupported "it needs cgroups v1"
+[ "$(id -u)" = 0 ] || unsupported "root privileges are required"
+[ -d /sys/fs/cgroup/cpu ] || unsupported "cgroups v1 is required"
 missing=$(for program in $PROGRAMS; do command -v "$program" >/dev/null || echo "$program"; done)
 [ -z "$missing" ] || unsupported "these programs are not in PATH: ${missing//$'\n'/ }"
 

@@ -3,7 +3,7 @@ import { VERSION } from './std/version.ts'
 /** Identifies this build of Piko. */
 export interface BuildInfo {
   readonly version: string
-  /** The Git commit it was built from, if the build recorded one. */
+  /** The Git commit that Piko was built from, if the build recorded it. */
   readonly commit?: string
 }
 
@@ -12,7 +12,7 @@ export interface BuildInfo {
  */
 declare const PIKO_BUILD: string | undefined
 
-/** Provided by the bundle's loader (scripts/bundle-chunks.ts). */
+/** Returns the bundle's source code. Defined by the bundle's loader (scripts/bundle-chunks.ts). */
 declare const PIKO_TEXT: (() => string) | undefined
 
 /**

@@ -3,16 +3,16 @@
 // every user on the machine, and SIGUSR2 terminates the process.
 for (const signal of ['SIGUSR1', 'SIGUSR2'] as const) process.on(signal, () => {})
 
-// Terminals and service managers signal the whole process group, so workers ignore these signals.
-// Long-running commands install their handlers before the first event-loop iteration
-// (run-program.ts), so they also receive signals that arrived while modules were loading.
+// Workers ignore these signals, because terminals and service managers send them to the whole
+// process group. Long-running commands install their own handlers before the first event-loop
+// iteration (run-program.ts), so they also receive signals that arrived while modules were loading.
 const isWorker = process.env['PIKO_WORKER'] !== undefined
 if (isWorker || process.pid === 1 || /^(server|agent|forward)$/.test(process.argv[2] ?? '')) {
   for (const [signal, code] of Object.entries({ SIGHUP: 129, SIGINT: 130, SIGTERM: 143 })) {
     process.on(signal, () => {
       if (isWorker || process.listenerCount(signal) > 1) return
-      // No command handles the signal, so re-raise it to terminate. The kernel ignores it for PID
-      // 1, hence the explicit exit.
+      // No command handles the signal, so re-raise it to terminate the process. The kernel ignores
+      // the signal for PID 1, so also exit explicitly.
       process.removeAllListeners(signal).kill(process.pid, signal)
       process.exit(code)
     })

@@ -5,7 +5,10 @@ import { ENDPOINT_HEADER } from './path.ts'
 import type { Route } from './path.ts'
 import { ENDLESS, pour } from './service.ts'
 
-/** Sends the requests of a load. Its connections end with the process. */
+/**
+ * The HTTP client that generates a trial's traffic. Its connections stay open until the process
+ * exits.
+ */
 export class Client {
   downloadedBytes = 0
   private firstFailure: string | undefined
@@ -15,7 +18,7 @@ export class Client {
     this.route = route
   }
 
-  /** The first thing that failed. */
+  /** Describes the first failure, or is undefined if nothing has failed. */
   get failure(): string | undefined {
     const { hasCutTransfer } = this.route.service
     return this.firstFailure ?? (hasCutTransfer ? 'a transfer was cut' : undefined)
@@ -32,7 +35,10 @@ export class Client {
     pour(this.send('upload', { method: 'POST', headers: ENDLESS }))
   }
 
-  /** Sends a small request, without `agent` on a new connection. Resolves to whether it passed. */
+  /**
+   * Sends a small request, on a new connection unless `agent` is given. Resolves to true if the
+   * request succeeded.
+   */
   async ask(agent: Agent | false = false): Promise<boolean> {
     const sent = this.send('small request', { path: '/100', agent }).end()
     return new Promise((resolve) => {

@@ -14,15 +14,18 @@ interface NewRequest {
 }
 
 const ASK_EVERY_MS = 250
-/** A request that takes longer has waited for a dead tunnel. */
+/** A request slower than this is assumed to have been stuck on a dead tunnel. */
 const PROMPT_MS = 1_000
-/** Requests have recovered when all were prompt for this long. */
+/** Recovery is complete once no request has been slow or failed for this long. */
 const CALM_MS = 5_000
-/** The time in which the end of a tunnel reaches the client and the service. */
+/** How long to wait for a tunnel's closure to propagate to the client and the service. */
 const SETTLE_MS = 3_000
 const SECOND_AGENT_MS = 20_000
 
-/** The link loses every packet for a while, under a download and an ssh session. */
+/**
+ * Measures whether a download and an SSH session survive a period of 100% packet loss, and how soon
+ * new requests succeed afterwards.
+ */
 export async function measureOutage(path: Path, route: Route, row: Row): Promise<Figures> {
   const ssh = await SshSession.open(path)
   const downloader = new Client(route)
@@ -45,13 +48,16 @@ export async function measureOutage(path: Path, route: Route, row: Row): Promise
     Promise.race([typed, delay(limitMs, false)]),
     until(() => hasMoved() || isCut(), limitMs),
   ])
-  // What arrives first may be the last bytes of a tunnel that one side has closed.
+  // Wait before checking: the first bytes after the outage may be leftovers from a tunnel that one
+  // side has already closed.
   await delay(SETTLE_MS)
   const hasSsh = hasEchoed && (await Promise.race([ssh.echoes(), delay(limitMs, false)]))
   return { hasDownload: hasMoved() && !isCut(), hasSsh, recoveryMs, waitedShare: waitedShare() }
 }
 
-/** The link of one agent dies for good. The endpoint has a second agent. */
+/**
+ * Measures failover to an endpoint's second agent when the first agent's link fails permanently.
+ */
 export async function measureDeadLink(path: Path, route: Route, row: Row): Promise<Figures> {
   const client = new Client(route)
   const second = await path.addNearAgent()
@@ -65,7 +71,10 @@ export async function measureDeadLink(path: Path, route: Route, row: Row): Promi
   return watchRecovery(client, row)
 }
 
-/** The agent's router gets another address, and the old one leads nowhere. */
+/**
+ * Measures recovery after the agent's NAT address changes and packets to the old address are
+ * dropped.
+ */
 export async function measureNewAddress(path: Path, route: Route, row: Row): Promise<Figures> {
   const client = new Client(route)
   await anyMoment()
@@ -73,12 +82,18 @@ export async function measureNewAddress(path: Path, route: Route, row: Row): Pro
   return watchRecovery(client, row)
 }
 
-/** Waits for a random time, so that the runs meet different moments between two pings. */
+/**
+ * Waits a random time, so that each run interrupts the link at a different point in the keepalive
+ * ping interval.
+ */
 async function anyMoment(): Promise<void> {
   await delay(3_000 + Math.random() * 3_000)
 }
 
-/** Sends new requests until one is answered. */
+/**
+ * Sends requests at a fixed interval and returns the time until the first one succeeds, or Infinity
+ * if none does within `limitMs`.
+ */
 async function firstAnswerMs(client: Client, limitMs: number): Promise<number> {
   const startMs = performance.now()
   const answersMs: number[] = []
@@ -92,7 +107,10 @@ async function firstAnswerMs(client: Client, limitMs: number): Promise<number> {
   return answersMs[0] ?? Infinity
 }
 
-/** Sends new requests until none is slow or fails any more. */
+/**
+ * Sends requests at a fixed interval until they are no longer slow or failing, and returns the
+ * recovery statistics.
+ */
 async function watchRecovery(client: Client, { seconds }: Row): Promise<Figures> {
   const waitedShare = watchWaiting()
   const startMs = performance.now()
@@ -107,7 +125,8 @@ async function watchRecovery(client: Client, { seconds }: Row): Promise<Figures>
   const tookMs = ({ sentMs, endedMs = nowMs() }: NewRequest): number => endedMs - sentMs
   const isTroubled = (one: NewRequest): boolean =>
     one.hasPassed === false || tookMs(one) > PROMPT_MS
-  // A request that hangs may keep others from the dead tunnel, so the calm begins at its end.
+  // Measure the stable period from when the last slow or failed request finished. While a request
+  // hangs, load balancing may steer other requests away from the dead tunnel.
   const isCalm = (): boolean => {
     const endsMs = requests.filter(isTroubled).map(({ endedMs = nowMs() }) => endedMs)
     return nowMs() - Math.max(0, ...endsMs) > CALM_MS

@@ -9,17 +9,20 @@ import type { Path, Route } from './path.ts'
 import type { Row } from './rows.ts'
 import type { Figures } from './trial.ts'
 
-/** The share of a trial's time that counts as the ramp. */
+/** The fraction of a trial's duration that counts as ramp-up. */
 const RAMP_SHARE = 1 / 4
-/** The time in which a foreign flow fills the queue. */
+/** Head start for the competing flow, so that it fills the bottleneck queue first. */
 const FOREIGN_LEAD_MS = 3_000
 const SMALL_PAUSE_MS = 200
 const READER_COUNT = 1_000
 const READERS_ARRIVE_MS = 60_000
-/** More at once could overflow the queues of listening ports. */
+/** Limits concurrent connection attempts, to avoid overflowing a listen backlog. */
 const READERS_ARRIVING_MAX = 100
 
-/** Endless transfers, and small requests beside them unless the link is a fast one. */
+/**
+ * Measures the throughput of continuous transfers. Also measures the latency of concurrent small
+ * requests, except in the high-bandwidth `far` scenarios.
+ */
 export async function measureTransfers(path: Path, route: Route, row: Row): Promise<Figures> {
   const { load, seconds, laterRttMs } = row
   const downloads = load === 'crowd' ? 8 : Number(load !== 'upload')
@@ -67,7 +70,10 @@ export async function measureTransfers(path: Path, route: Route, row: Row): Prom
   }
 }
 
-/** Sends small requests on a kept connection, one after the other, and returns their times. */
+/**
+ * Sends small requests sequentially on a keep-alive connection until `ended` resolves. Returns
+ * their latencies.
+ */
 async function askUntil(client: Client, ended: Promise<void>): Promise<number[]> {
   const agent = new Agent({ keepAlive: true })
   const over = ended.then(() => 'over')
@@ -76,13 +82,16 @@ async function askUntil(client: Client, ended: Promise<void>): Promise<number[]>
     const startMs = performance.now()
     const outcome = await Promise.race([over, client.ask(agent)])
     const tookMs = performance.now() - startMs
-    // A request that is still open counts if it is the slowest already.
+    // Count an unfinished request only if it is already the slowest.
     if (outcome !== 'over' || tookMs > Math.max(...timesMs)) timesMs.push(tookMs)
   } while ((await Promise.race([over, delay(SMALL_PAUSE_MS)])) !== 'over')
   return timesMs
 }
 
-/** The memory that clients take who ask for an endless body and never read. */
+/**
+ * Measures the peak memory of the node and the agent when many clients request an endless body and
+ * never read it.
+ */
 export async function measureReaders(path: Path, route: Route, { seconds }: Row): Promise<Figures> {
   const { host, port, service } = route
   const deadlineMs = performance.now() + READERS_ARRIVE_MS

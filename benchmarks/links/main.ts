@@ -11,8 +11,9 @@ import { takesPart } from './trial.ts'
 import type { Figures } from './trial.ts'
 
 /**
- * `npm run bench:links`: tunnels over slow, far, shared, lossy and interrupted links
- * (docs/manage/benchmarks.md). Progress goes to stderr, and tables in Markdown to stdout.
+ * `npm run bench:links`: benchmarks tunnels over slow, high-latency, congested, lossy and
+ * interrupted network links (docs/manage/benchmarks.md). Prints progress to stderr and Markdown
+ * tables to stdout.
  */
 async function main(argv: string[]): Promise<number> {
   const options = await readOptions(argv)
@@ -23,7 +24,7 @@ async function main(argv: string[]): Promise<number> {
   const rows = options.rows.filter(canRun)
   if (rows.length === 0) throw new BenchError('none of the rows can run')
   const runner = new TrialRunner(rows, options.mbitMax)
-  // Long trials start first, so that short ones fill the time beside them.
+  // Start the long trials first, so that the short ones can run in parallel with them.
   const longestFirst = rows.toSorted((a, b) => b.seconds - a.seconds)
   const results = await Promise.all(longestFirst.map(async (row) => runRow(row, runner, options)))
   const inOrder = results.toSorted((a, b) => rows.indexOf(a.row) - rows.indexOf(b.row))
@@ -40,7 +41,10 @@ function canRun(row: Row): boolean {
   return obstacle === undefined
 }
 
-/** The contenders take turns (A B C, A B C, …), so that they meet the same state of the machine. */
+/**
+ * Runs all trials of a scenario. The setups are interleaved (A B C, A B C, …), so that changes in
+ * machine load affect them equally.
+ */
 async function runRow(row: Row, runner: TrialRunner, options: LinksOptions): Promise<RowResult> {
   const contenders = [...options.contenders].filter(([, contender]) => takesPart(contender, row))
   const runs = new Map<string, Figures[]>(contenders.map(([name]) => [name, []]))
@@ -55,7 +59,7 @@ async function runRow(row: Row, runner: TrialRunner, options: LinksOptions): Pro
   return { row, runs }
 }
 
-// Each running trial has a listener for the exit.
+// Every running trial adds an `exit` listener, so disable the listener limit.
 process.setMaxListeners(0)
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => process.exit(130))
 

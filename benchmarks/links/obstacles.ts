@@ -5,7 +5,10 @@ import { IN_NEW_NAMESPACE } from './packet-link.ts'
 import type { Row } from './rows.ts'
 import { SSHD } from './ssh-session.ts'
 
-/** What this machine lacks for a row, and how to get it. Undefined if the row can run. */
+/**
+ * Returns the prerequisite that this machine lacks for a scenario, with a hint on installing it.
+ * Returns undefined if the scenario can run.
+ */
 export function obstacleTo({ packets, load }: Row): string | undefined {
   if (packets === undefined) return undefined
   if (process.getuid?.() !== 0) return 'network namespaces need root'

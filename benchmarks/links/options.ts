@@ -11,13 +11,13 @@ import type { Contender } from './trial.ts'
 export interface LinksOptions {
   readonly rows: readonly Row[]
   readonly contenders: ReadonlyMap<string, Contender>
-  /** The bound on the sum of the rates of the trials that run side by side. */
+  /** The maximum combined bandwidth of concurrent trials, in Mbit/s. */
   readonly mbitMax: number
 }
 
 type Paths = Readonly<Record<string, string | undefined>>
 
-/** Release 0.3.0, which the goals refer to. */
+/** The commit of release 0.3.0, the baseline for the performance targets. */
 const PREVIOUS_COMMIT = '401050ec765672ad361c8d96c7360f1e2aae6bcb'
 
 export const USAGE = `Measures tunnels over slow, far, shared, lossy and interrupted links.
@@ -37,7 +37,10 @@ ${['basics', 'rates', 'outages'].map(describeGroup).join('\n')}
   --deployed <path>    the executable of the Go Piko
 `
 
-/** Reads the command line, and builds what it needs. Undefined for --help. Throws a BenchError. */
+/**
+ * Parses the command line and builds the previous release if needed. Returns undefined for --help.
+ * Throws a BenchError for invalid options.
+ */
 export async function readOptions(argv: string[]): Promise<LinksOptions | undefined> {
   const flags = readFlags(argv)
   if (flags.help === true) return undefined

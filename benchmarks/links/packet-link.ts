@@ -6,13 +6,16 @@ import { BenchError } from '../bench-error.ts'
 import type { LinkShape } from './shaped-link.ts'
 
 export interface PacketShape extends LinkShape {
-  /** How long a packet waits in the full queue of the bottleneck. More packets are dropped. */
+  /**
+   * The size of the bottleneck queue, as the queueing delay when full. Packets that do not fit are
+   * dropped.
+   */
   readonly queueMs: number
-  /** The most that is added to the delay, each way. */
+  /** The maximum random extra delay in each direction. */
   readonly jitterMs?: number
-  /** The share of packets that are lost, each way. */
+  /** The packet loss rate in each direction, from 0 to 1. */
   readonly loss?: number
-  /** The congestion control of both ends; CUBIC unless named. */
+  /** The TCP congestion control algorithm on both ends. Defaults to CUBIC. */
   readonly congestion?: 'bbr' | 'cubic'
 }
 
@@ -21,32 +24,40 @@ export const HOSTS = { near: '198.18.0.2', far: '198.18.1.2' } as const
 const ROUTER = { near: '198.18.0.1', far: '198.18.1.1' } as const
 const NAT = { first: '198.18.2.1', second: '198.18.2.2' } as const
 
-/** tbf counts whole packets; this share of a full one is payload of TCP. */
+/**
+ * The fraction of a full-size packet that is TCP payload. The tbf rate limit also counts the
+ * headers.
+ */
 export const PAYLOAD_SHARE = 1_448 / 1_500
 
-/** The words in front of a command that give it a new network namespace. */
+/** Command prefix that runs a command in a new network namespace. */
 export const IN_NEW_NAMESPACE = ['unshare', '--net'] as const
 
 const HAND_OVER_PORT = `const server = require('node:net').createServer()
 server.listen(0, '${HOSTS.far}', () => process.send('port', server, () => process.exit()))`
 
 /**
- * A link that carries the packets of the kernel's TCP, between three network namespaces:
+ * Emulates a network link at the packet level, using real kernel TCP across three network
+ * namespaces:
  *
  *     near ──tun── wire.c ──tun── router ──veth── far
  *                  delay,         rate and queue each way (tc-tbf(8)),
  *                  jitter, loss   NAT
  *
- * This process is the near side. The namespaces have no names, so they vanish with their processes.
+ * This process runs in the `near` namespace. The namespaces are anonymous, so the kernel removes
+ * them when their processes exit.
  */
 export class PacketLink {
-  /** The words in front of a command that run it on the far side. */
+  /** Command prefix that runs a command in the `far` network namespace. */
   readonly onFarSide: readonly string[]
   private readonly onRouter: readonly string[]
   private readonly wire: ChildProcess
   private readonly shape: PacketShape
 
-  /** `wireProgram` is the compiled wire.c. This process must have started in a new namespace. */
+  /**
+   * Sets up the link. `wireProgram` is the path of the compiled wire.c. This process must have been
+   * started in a new network namespace.
+   */
   static async open(shape: PacketShape, wireProgram: string): Promise<PacketLink> {
     if (readlinkSync('/proc/self/ns/net') === readlinkSync(`/proc/${process.ppid}/ns/net`)) {
       throw new BenchError('a link of packets needs a network namespace of its own')
@@ -68,13 +79,17 @@ export class PacketLink {
     this.change({})
   }
 
-  /** Makes the wire differ from its shape. `{}` restores it. */
+  /** Overrides the link's RTT or packet loss rate. Pass `{}` to restore the configured values. */
   change(difference: Partial<Pick<PacketShape, 'rttMs' | 'loss'>>): void {
     const { rttMs, jitterMs = 0, loss = 0 } = { ...this.shape, ...difference }
     this.wire.stdin?.write(`${rttMs / 2} ${jitterMs} ${loss}\n`)
   }
 
-  /** Lets a server of this process listen on the far side: a socket keeps its namespace. */
+  /**
+   * Makes `server` listen in the `far` network namespace. A child process creates the socket there
+   * and passes it to this process. This works because a socket stays in the namespace it was
+   * created in.
+   */
   async listenOnFarSide(server: Server): Promise<void> {
     const [program, ...args] = [...this.onFarSide, process.execPath, '-e', HAND_OVER_PORT]
     const child = spawn(program, args, { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] })
@@ -84,7 +99,7 @@ export class PacketLink {
     })
   }
 
-  /** Connections that the far side opens from now on have an address of the router. */
+  /** Enables source NAT on the router for new connections from the `far` namespace. */
   startNat(): void {
     this.nft(`add table ip router
       add chain ip router pass { type filter hook forward priority 0; }
@@ -92,7 +107,9 @@ export class PacketLink {
       add rule ip router out oifname wire0 snat to ${NAT.first}`)
   }
 
-  /** The router gets another address. Connections with the old one lose all packets. */
+  /**
+   * Changes the router's NAT address. Connections that use the old address lose all their packets.
+   */
   changeNatAddress(): void {
     this.nft(`flush chain ip router out
       add rule ip router out oifname wire0 snat to ${NAT.second}
@@ -118,7 +135,8 @@ export class PacketLink {
       link set wire1 txqueuelen 10000 up
       route add 198.18.0.0/15 dev wire1 ${congestion}`,
     )
-    // Without gso_max_segs, the queue would get packets of up to 64 KiB.
+    // Set gso_max_segs to 1, or segmentation offload would put packets of up to 64 KiB in the
+    // queue.
     run(
       [...this.onFarSide, 'ip', '-batch', '-'],
       `link set lo up
@@ -145,7 +163,10 @@ export class PacketLink {
   }
 }
 
-/** Starts a program in a new namespace, and waits for its first line. It ends with its input. */
+/**
+ * Starts a program in a new network namespace and waits for its first output. The program must exit
+ * when its stdin closes.
+ */
 async function holdNamespace(...command: readonly string[]): Promise<ChildProcess> {
   const [program, ...args] = [...IN_NEW_NAMESPACE, ...command]
   const child = spawn(program, args, { stdio: ['pipe', 'pipe', 'inherit'] })

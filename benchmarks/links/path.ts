@@ -18,7 +18,7 @@ export interface Address {
   readonly port: number
 }
 
-/** Where a client connects, and the service that it reaches there. */
+/** The address that a client connects to, and the service reachable through it. */
 export interface Route extends Address {
   readonly service: Service
 }
@@ -28,12 +28,15 @@ interface Endpoint {
   readonly protocol: 'http' | 'tcp'
 }
 
-/** The running server of a tunnel. */
+/** A running tunnel server: a Piko node or frps. */
 interface TunnelServer {
-  /** The port that agents dial. */
+  /** The port that agents connect to. */
   readonly upstreamPort: number
   agentCommand(endpoint: Endpoint, target: Address, server: Address): string[]
-  /** The port on the loopback at which clients reach an endpoint. */
+  /**
+   * Returns the loopback port that clients use to reach `endpoint`, starting any extra processes
+   * needed.
+   */
   entrance(endpoint: Endpoint): Promise<number>
 }
 
@@ -42,14 +45,15 @@ const ENDPOINT_ID = 'bench'
 export const ENDPOINT_HEADER = `x-piko-endpoint: ${ENDPOINT_ID}`
 
 /**
- * The way from the client to the service. Its programs end with this process.
+ * The network path from the client to the service. Its child processes are killed when this process
+ * exits.
  *
  *     client ─ [forward] ─ [second node] ─ node ═ link ═ agent ─ service
  *     client ─ frps ═ link ═ frpc ─ service
  *     client ═ link ═ service                                              direct
  */
 export class Path {
-  /** The node first, then the agent. */
+  /** The child processes in start order: first the node, then the agent. */
   readonly processes: Running[] = []
   private readonly group = new ProcessGroup()
   readonly folder = this.group.folder
@@ -73,13 +77,19 @@ export class Path {
     this.hosts = packets === undefined ? { near: LOCAL, far: LOCAL } : HOSTS
   }
 
-  /** For loads that change the link. */
+  /**
+   * The packet-level link, for workloads that change its RTT, loss or NAT address. Throws if the
+   * scenario has no such link.
+   */
   get link(): PacketLink {
     if (this.packets === undefined) throw new Error('the row has no link of packets')
     return this.packets
   }
 
-  /** Starts a service behind the contender. Resolves when a request has reached it. */
+  /**
+   * Starts a service and exposes it through the setup under test. Resolves once a request has
+   * reached the service.
+   */
   async route(): Promise<Route> {
     const { name, load } = this.trial.row
     const { service, ...target } = await this.directRoute()
@@ -89,7 +99,9 @@ export class Path {
     return { ...entrance, service }
   }
 
-  /** Starts a service on the far side, without a tunnel. */
+  /**
+   * Starts a service at the remote end of the link and returns a route that bypasses the tunnel.
+   */
   async directRoute(): Promise<Route> {
     const service = new Service()
     await (this.packets?.listenOnFarSide(service.server) ??
@@ -97,7 +109,10 @@ export class Path {
     return { host: this.hosts.far, port: portOf(service), service }
   }
 
-  /** Leads an endpoint to an address on the far side, and returns where clients connect. */
+  /**
+   * Exposes `target`, at the remote end of the link, as `endpoint`. Returns the address that
+   * clients connect to.
+   */
   async expose(endpoint: Endpoint, target: Address): Promise<Address> {
     const { server } = this
     if (server === undefined) return this.overLink(target)
@@ -106,7 +121,10 @@ export class Path {
     return { host: LOCAL, port: await server.entrance(endpoint) }
   }
 
-  /** Gives the route a second agent with a service of its own, which do not need the link. */
+  /**
+   * Starts a second agent and service for the endpoint next to the node, so their traffic bypasses
+   * the emulated link.
+   */
   async addNearAgent(): Promise<Service> {
     const { server } = this
     if (server === undefined) throw new Error('a direct connection has no agents')
@@ -148,7 +166,10 @@ export class Path {
     }
   }
 
-  /** Each endpoint is a TCP proxy of frp, in a group so that it may have several agents. */
+  /**
+   * Starts frps. Each endpoint maps to an frp TCP proxy in a load-balancing group, which allows
+   * several agents per endpoint.
+   */
   private async startFrp({ frps, frpc }: Contender & { kind: 'frp' }): Promise<TunnelServer> {
     const ports = await freePorts('upstream', 'http', 'tcp')
     const upstream = { host: this.hosts.near, port: ports.upstream }
@@ -178,7 +199,7 @@ export class Path {
     }
   }
 
-  /** The address that leads to `target` over the link. */
+  /** Returns an address that reaches `target` through the emulated link. */
   private async overLink(target: Address): Promise<Address> {
     const { shaped } = this.trial.row
     if (shaped === undefined) return target

@@ -5,19 +5,25 @@ import type { Figures } from './trial.ts'
 
 export interface RowResult {
   readonly row: Row
-  /** The figures of each run, by contender. */
+  /** The results of each run, keyed by the name of the setup under test. */
   readonly runs: ReadonlyMap<string, readonly Figures[]>
 }
 
 interface Table {
   readonly title: string
-  /** `direct` has the runs of the direct connection, if `runs` are those of a tunnel. */
+  /**
+   * Formats one table cell. If `runs` were measured through a tunnel, `direct` holds the baseline
+   * runs without a tunnel.
+   */
   cell(runs: readonly Figures[], row: Row, direct?: readonly Figures[]): string
 }
 
 type Measure = Exclude<keyof Figures, 'failure' | 'hasDownload' | 'hasSsh'>
 
-/** A figure is in doubt if a thread has waited for a processor for this share of the time. */
+/**
+ * A result is flagged as unreliable if a thread spent more than this fraction of the time waiting
+ * for a CPU.
+ */
 const WAITED_SHARE_MAX = 0.25
 const NONE = '–'
 
@@ -71,7 +77,7 @@ const TABLES: Readonly<Record<Row['table'], Table>> = {
   },
 }
 
-/** Tables in Markdown, with a row for each link and a column for each contender. */
+/** Formats the results as Markdown tables, with a row per scenario and a column per setup. */
 export function report(results: readonly RowResult[], contenders: readonly string[]): string {
   const tables = Object.entries(TABLES).flatMap(([name, { title }]) => {
     const own = results.filter(({ row }) => row.table === name)
@@ -88,7 +94,7 @@ export function report(results: readonly RowResult[], contenders: readonly strin
   return tables.filter((text) => text !== '').join('\n\n')
 }
 
-/** The figures of one run. */
+/** Formats the results of one run as a progress line. */
 export function progressLine(row: Row, contender: string, figures: Figures): string {
   const { waitedShare, failure } = figures
   const parts = [
@@ -126,21 +132,21 @@ function isInDoubt(runs: readonly Figures[]): boolean {
   return median(runs, 'waitedShare') > WAITED_SHARE_MAX
 }
 
-/** The bytes per second of payload that the link can carry. */
+/** Returns the link's payload capacity in bytes per second. */
 function capacityOf({ packets, shaped, load }: Row): number {
   const oneWay = packets ? packets.bytesPerSecond * PAYLOAD_SHARE : (shaped?.bytesPerSecond ?? NaN)
   return load === 'both-ways' ? 2 * oneWay : oneWay
 }
 
 function recovery(runs: readonly Figures[], row: Row): string {
-  // `spread` would leave out Infinity, and with it the worst runs.
+  // Clamp Infinity, which `computeSpread` would ignore. Otherwise the worst runs would not count.
   const { median: ms } = spread(
     runs.map(({ recoveryMs = NaN }) => Math.min(recoveryMs, Number.MAX_SAFE_INTEGER)),
   )
   return ms > row.seconds * 1_000 ? `over ${row.seconds} s` : `${fixed(ms / 1_000, 1)} s`
 }
 
-/** NaN if no run has measured it. */
+/** Returns the median of a metric across runs, or NaN if no run measured it. */
 function median(runs: readonly Figures[], measure: Measure): number {
   return spread(runs.map((figures) => figures[measure] ?? NaN)).median
 }

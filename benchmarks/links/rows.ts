@@ -1,43 +1,58 @@
 import type { PacketShape } from './packet-link.ts'
 import type { LinkShape } from './shaped-link.ts'
 
-/** A row of a table: a link, and the load on it. */
+/**
+ * A benchmark scenario: an emulated link and the workload on it. Each scenario is one row of a
+ * result table.
+ */
 export interface Row {
   readonly name: string
-  /** Further names by which `--rows` selects it. */
+  /** Group names that also select this scenario in `--rows`. */
   readonly groups: readonly string[]
   readonly table: 'far' | 'slow' | 'memory' | 'download' | 'upload' | 'outage' | 'failover'
   readonly title: string
   readonly load: Transfers | 'readers' | 'outage' | 'dead-link' | 'new-address'
-  /** The link, as a TCP proxy. Without a link, the agent reaches the node by the loopback. */
+  /**
+   * Emulates the link with a rate-limiting TCP proxy. If neither this nor `packets` is set, the
+   * agent connects to the node over loopback.
+   */
   readonly shaped?: LinkShape
-  /** The link, as a carrier of packets. */
+  /** Emulates the link at the packet level, with network namespaces. */
   readonly packets?: PacketShape
-  /** The client uses another node than the agent. */
+  /** If true, the client and the agent connect to different nodes. */
   readonly isRelayed?: boolean
-  /** A direct transfer in the same direction fills the queue. */
+  /**
+   * If true, a competing transfer outside the tunnel, in the same direction, fills the bottleneck
+   * queue.
+   */
   readonly hasForeignFlow?: boolean
-  /** The round trip from the middle of the ramp on. */
+  /** If set, the RTT changes to this value halfway through the ramp-up. */
   readonly laterRttMs?: number
   readonly outageSeconds?: number
-  /** How long the load runs, or how long it is watched after an interruption. */
+  /** How long the workload runs, or how long recovery is observed after an interruption. */
   readonly seconds: number
-  /** The trials of each contender. */
+  /** The number of trials per setup under test. */
   readonly runs: number
-  /** The Mbit/s that a trial moves, which stand for its processor time. Infinity runs alone. */
+  /**
+   * A trial's expected throughput in Mbit/s, which the scheduler uses as an estimate of CPU load.
+   * Infinity makes the trial run alone.
+   */
   readonly busyMbit: number
 }
 
 type Transfers = 'download' | 'upload' | 'tcp' | 'crowd' | 'both-ways'
 
-/** Bytes per second. */
+/** 1 Mbit/s in bytes per second. */
 const MBIT = 125_000
 
 const FAR = { bytesPerSecond: 200 * MBIT, rttMs: 100 }
 const DSL = { bytesPerSecond: 2 * MBIT, rttMs: 40 }
 const RADIO = { bytesPerSecond: 4_000, rttMs: 600 }
 
-/** Where the luck of single losses decides a rate, runs differ by a third or more. */
+/**
+ * The number of runs for noisy scenarios, where random packet loss makes throughput vary by a third
+ * or more between runs.
+ */
 const SCATTERED_RUNS = 5
 
 const CROWD = '2 Mbit/s, 40 ms: a small request beside eight downloads'
@@ -79,7 +94,7 @@ function basicRows(): Row[] {
   ]
 }
 
-/** A download and an upload, each with a small request beside it. */
+/** Builds a download scenario and an upload scenario, each with concurrent small requests. */
 function rateRows(name: string, what: string, packets: PacketShape, more?: Partial<Row>): Row[] {
   const usual = { seconds: 20, runs: 3, busyMbit: packets.bytesPerSecond / MBIT, ...more }
   const title = `${describe(packets)}, ${what}`
@@ -116,7 +131,8 @@ function outageRows(): Row[] {
     title: `${describe(usual.packets)}, an outage of ${outageSeconds} s`,
     load: 'outage',
     outageSeconds,
-    // TCP doubles its pauses, so it may try again only when as much time has passed once more.
+    // TCP backs off exponentially, so the next retransmission may come a full outage duration after
+    // the link is restored.
     seconds: outageSeconds + 15,
     runs: 10,
   })
@@ -144,7 +160,7 @@ export const ROWS: readonly Row[] = [
   ...sharedRows(4, 1_000),
   ...lossyRows('bbr', 0.1, 20),
   ...lossyRows('bbr', 1, 20),
-  // With loss, CUBIC uses only a part of the link.
+  // Under packet loss, CUBIC reaches only a fraction of the link's bandwidth.
   ...lossyRows('cubic', 0.1, 10),
   ...lossyRows('cubic', 1, 2),
   ...jitterRows(40, shapeOf(20, 40, 400)),

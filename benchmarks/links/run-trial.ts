@@ -5,8 +5,9 @@ import { Path } from './path.ts'
 import type { Figures, Trial } from './trial.ts'
 
 /**
- * Runs the trial in the argument (JSON), and tells the parent of its start, then of its figures.
- * Each trial is a process, so that a fast link does not delay the timers of a slow one.
+ * Runs the trial passed as JSON in the first argument. Sends the parent process a `started`
+ * message, then the results. Each trial has its own process, so a fast link cannot delay the timers
+ * of a slow one.
  */
 async function runTrial(trial: Trial): Promise<Figures> {
   const { row } = trial
@@ -27,7 +28,8 @@ async function runTrial(trial: Trial): Promise<Figures> {
   }
 }
 
-// The path ends its programs when this process exits.
+// Exit when terminated or orphaned, so that the exit handler of `ProcessGroup` kills the child
+// processes.
 process.once('SIGTERM', () => process.exit(130)).once('disconnect', () => process.exit(130))
 
 const figures = await runTrial(JSON.parse(process.argv[2] ?? '') as Trial).catch(

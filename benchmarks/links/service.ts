@@ -4,15 +4,21 @@ import type { Writable } from 'node:stream'
 
 const CHUNK = Buffer.alloc(65_536)
 
-/** The length of a body that no trial reaches the end of. */
+/** A Content-Length header so large that no trial finishes the body. */
 export const ENDLESS = { 'content-length': 2 ** 40 }
 
-/** The service behind the link: `GET /100` is small, other bodies do not end. */
+/**
+ * The HTTP service at the remote end of the link. `GET /100` returns 100 bytes. All other downloads
+ * and uploads are endless.
+ */
 export class Service {
   uploadedBytes = 0
   downloadCount = 0
   smallCount = 0
-  /** The client may learn of it much later, behind the bytes on the link. */
+  /**
+   * True if a transfer was aborted. The client may notice much later, after the bytes in flight
+   * have arrived.
+   */
   hasCutTransfer = false
   readonly server: Server = createServer({ requestTimeout: 0 }, (request, response) => {
     response.once('close', () => (this.hasCutTransfer ||= !response.writableEnded))
@@ -28,7 +34,7 @@ export class Service {
   })
 }
 
-/** Writes as fast as the reader reads. */
+/** Writes to `target` endlessly, as fast as backpressure allows. */
 export function pour(target: Writable): void {
   target.on('drain', () => target.write(CHUNK)).write(CHUNK)
 }

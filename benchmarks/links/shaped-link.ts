@@ -3,7 +3,7 @@ import { connect, createServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
 
 export interface LinkShape {
-  /** In each direction. */
+  /** The bandwidth in each direction. */
   readonly bytesPerSecond: number
   readonly rttMs: number
 }
@@ -12,9 +12,9 @@ export interface LinkShape {
 interface Flow {
   readonly from: Socket
   readonly to: Socket
-  /** What waits for the wire; null is the end. */
+  /** Chunks queued for transmission. `null` marks the end of the stream. */
   readonly waiting: (Buffer | null)[]
-  /** Read, and not yet written. */
+  /** Bytes read from `from` but not yet written to `to`. */
   heldBytes: number
 }
 
@@ -22,8 +22,9 @@ const PACKET_BYTES = 1_448
 const QUEUE_BYTES = 32_768
 
 /**
- * A TCP proxy with the rate and the delay of a link. Its connections share the rate in turn, as TCP
- * connections share a bottleneck. It loses nothing and has no slow start.
+ * A TCP proxy that emulates the bandwidth and latency of a link. Connections share the bandwidth
+ * round-robin, much as TCP connections share a bottleneck. There is no packet loss and no slow
+ * start.
  */
 export class ShapedLink {
   private readonly shape: LinkShape
@@ -32,7 +33,7 @@ export class ShapedLink {
     this.shape = shape
   }
 
-  /** Listens on `host`, leads to `target`, and returns the port. */
+  /** Starts proxying from a free port on `host` to `target`, and returns that port. */
   async open(host: string, target: { host: string; port: number }): Promise<number> {
     const [there, back] = [new Wire(this.shape), new Wire(this.shape)]
     const options = { noDelay: true, allowHalfOpen: true }
@@ -47,18 +48,18 @@ export class ShapedLink {
 }
 
 /**
- * One direction of a link:
+ * One direction of the emulated link:
  *
- *     flows, in turn ──▶ the rate ──▶ half of the round trip ──▶ their sockets
+ *     flows (round-robin) ──▶ rate limit ──▶ delay of RTT / 2 ──▶ destination sockets
  */
 class Wire {
   private readonly shape: LinkShape
-  /** The flows with something waiting. */
+  /** The round-robin queue of flows that have data to send. */
   private readonly turns: Flow[] = []
   private readonly flying: { flow: Flow; bytes: Buffer | null; arrivesMs: number }[] = []
   private readonly packetBytes: number
   private readonly roomBytes: number
-  /** When the last packet has left. */
+  /** The time at which the last packet finishes transmitting and the next one can start. */
   private freeMs = 0
   private timer: NodeJS.Timeout | undefined
 

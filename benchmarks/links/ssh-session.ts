@@ -8,19 +8,25 @@ import { BenchError } from '../bench-error.ts'
 import { HOSTS } from './packet-link.ts'
 import type { Address, Path } from './path.ts'
 
-/** sshd starts itself again for each connection, and needs its whole path for that. */
+/** sshd must be started by absolute path, because it re-executes itself for each connection. */
 export const SSHD = '/usr/sbin/sshd'
 
 const LOGIN_MS = 30_000
 const RETRY_MS = 500
 
-/** A session of OpenSSH that runs `cat` on the far side, with OpenSSH's default timers. */
+/**
+ * An OpenSSH session that runs `cat` at the remote end of the link, with OpenSSH's default
+ * timeouts.
+ */
 export class SshSession {
   private readonly ssh: ChildProcessWithoutNullStreams
   private readonly lines: AsyncIterator<string>
   private complaints = ''
 
-  /** Starts an sshd behind the contender, and logs in. Host and user have the same new key. */
+  /**
+   * Starts sshd behind the setup under test and logs in. One newly generated key serves as both the
+   * host key and the user key.
+   */
   static async open(path: Path): Promise<SshSession> {
     const [key, config] = [join(path.folder, 'key'), join(path.folder, 'sshd_config')]
     execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', key])
@@ -31,11 +37,11 @@ export class SshSession {
       'AuthenticationMethods publickey',
       'StrictModes no',
       'PidFile none',
-      // The shell would otherwise run the user's start-up files.
+      // Override HOME, so that the shell does not run the user's startup files.
       `SetEnv HOME=${path.folder}`,
     ]
     writeFileSync(config, `${settings.join('\n')}\n`)
-    // sshd needs this empty folder, which its service would make.
+    // sshd requires this empty directory, which its system service normally creates.
     mkdirSync('/run/sshd', { recursive: true })
     path.startOnFarSide('sshd', [SSHD, '-D', '-e', '-f', config])
     const address = await path.expose({ id: 'ssh', protocol: 'tcp' }, { host: HOSTS.far, port: 22 })
@@ -56,17 +62,20 @@ export class SshSession {
       'IdentityAgent=none',
       'BatchMode=yes',
       'LogLevel=ERROR',
-      // The default takes far more processor time.
+      // The default key exchange uses far more CPU time.
       'KexAlgorithms=curve25519-sha256',
     ].flatMap((option) => ['-o', option])
     this.ssh = spawn('ssh', ['-F', 'none', '-i', key, ...options, '-p', `${port}`, host, 'cat'])
     this.ssh.stderr.on('data', (text: Buffer) => (this.complaints += String(text)))
-    // The end of the output shows that the session has ended.
+    // Ignore write errors. A closed session is detected by EOF on stdout.
     this.ssh.stdin.on('error', () => {})
     this.lines = createInterface({ input: this.ssh.stdout })[Symbol.asyncIterator]()
   }
 
-  /** Types a line. Resolves to true when it comes back, and to false when the session ends. */
+  /**
+   * Sends a line. Resolves to true when the line is echoed, or to false if the session closes
+   * first.
+   */
   async echoes(): Promise<boolean> {
     this.ssh.stdin.write('hello\n')
     return (await this.lines.next()).done !== true

@@ -10,30 +10,38 @@ import { IN_NEW_NAMESPACE } from './packet-link.ts'
 import type { Row } from './rows.ts'
 import type { Contender, Figures, Trial } from './trial.ts'
 
-/** How long a trial may take beyond the times of its row. */
+/** Startup time added to a trial's timeout, on top of the scenario's own duration. */
 const START_SECONDS_MAX = 90
-/** A trial that starts leaves the processor to those that measure. */
+/**
+ * The nice value of a trial during startup, so that it yields the CPU to trials that are already
+ * measuring.
+ */
 const STARTING_NICE = 5
-/** An idle trial counts as this much, because its programs take memory. */
+/**
+ * The minimum bandwidth that a trial counts as when scheduling, because even an idle trial's
+ * processes use memory.
+ */
 const BUSY_MBIT_MIN = 4
 
 /**
- * Starts trials one at a time, in the order of the calls. They run side by side while the sum of
- * their rates is within a bound. Their programs and files are removed when this process exits.
+ * Schedules trials. Trials start one at a time, in call order, and run concurrently while their
+ * combined bandwidth is within `mbitMax`. Their processes and files are cleaned up when this
+ * process exits.
  */
 export class TrialRunner {
   private readonly folder = new ProcessGroup().folder
   private readonly script = join(this.folder, 'run-trial.mjs')
   private readonly wireProgram = join(this.folder, 'wire')
   private readonly mbitMax: number
-  /** The Mbit/s of each running trial. */
+  /** Maps each running trial to its bandwidth in Mbit/s. */
   private readonly running = new Map<Promise<Figures>, number>()
-  /** Settles when the next trial in line may look for room. */
+  /** The tail of the start queue. Resolves once the most recently queued trial has started. */
   private turn: Promise<void> = Promise.resolve()
 
   constructor(rows: readonly Row[], mbitMax: number) {
     this.mbitMax = mbitMax
-    // Hundreds of trials start, and a bundle starts in a fraction of the time of its sources.
+    // Bundle the trial script once. It runs hundreds of times, and a bundle starts much faster than
+    // the TypeScript sources.
     const files = { entryPoints: [sourceOf('run-trial.ts')], outfile: this.script }
     buildSync({ ...files, bundle: true, platform: 'node', format: 'esm' })
     if (rows.some(({ packets }) => packets !== undefined)) {
@@ -67,17 +75,18 @@ export class TrialRunner {
     const command = [process.execPath, this.script, JSON.stringify(trial)]
     const [program = '', ...args] = packets ? [...IN_NEW_NAMESPACE, ...command] : command
     const child = spawn(program, args, {
-      // Nothing of the caller's environment, such as a proxy, changes the programs.
+      // Use a minimal environment, so that variables such as proxy settings do not affect the
+      // trial.
       env: { PATH: SEARCH_PATH, TMPDIR: this.folder },
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
-      // JSON has no Infinity.
+      // The default JSON serialization cannot represent Infinity.
       serialization: 'advanced',
       timeout: (2 * seconds + outageSeconds + START_SECONDS_MAX) * 1_000,
       detached: true,
     })
     const pid = child.pid as number
     setSessionNice(pid, STARTING_NICE)
-    // The group includes a program that starts while the others are being ended.
+    // Kill the whole process group, which also catches a process spawned during the cleanup.
     const killGroup = (): void => kill(-pid)
     process.once('exit', killGroup)
     let figures: Figures = { failure: 'the trial ended without figures' }
@@ -93,12 +102,15 @@ export class TrialRunner {
   }
 }
 
-/** Linux shares the processors between sessions first ("autogroup" in sched(7)). */
+/**
+ * Sets the nice value of a process's session. Linux divides CPU time between sessions before it
+ * considers individual processes ("autogroup" in sched(7)).
+ */
 function setSessionNice(pid: number, nice: number): void {
   try {
     if (process.getuid?.() === 0) writeFileSync(`/proc/${pid}/autogroup`, `${nice}`)
   } catch {
-    // The kernel has no such groups, or the trial has ended.
+    // The kernel does not support autogroups, or the trial has already exited.
   }
 }
 

@@ -1,45 +1,50 @@
 import type { Row } from './rows.ts'
 
-/** What carries the traffic over the link. The lists are commands. */
+/**
+ * The setup under test, which carries traffic over the link. `node` and `agent` are command lines.
+ */
 export type Contender =
   | { readonly kind: 'direct' }
   | { readonly kind: 'piko'; readonly node: readonly string[]; readonly agent: readonly string[] }
   | { readonly kind: 'frp'; readonly frps: string; readonly frpc: string }
 
-/** One run of one contender in one row. */
+/** A single run of one setup in one scenario. */
 export interface Trial {
   readonly row: Row
   readonly contender: Contender
-  /** The compiled wire.c; it exists if the row has a link of packets. */
+  /**
+   * The path of the compiled wire.c. The file is only guaranteed to exist if the scenario uses a
+   * packet-level link.
+   */
   readonly wireProgram: string
 }
 
-/** What a trial has measured. */
+/** The measurements from one trial. */
 export interface Figures {
-  /** Bytes per second of all transfers, after the ramp. */
+  /** Total throughput in bytes per second, excluding the ramp-up. */
   readonly rate?: number
-  /** The same from the first request on. */
+  /** Total throughput in bytes per second, including the ramp-up. */
   readonly rateWithRamp?: number
-  /** The median and the longest time of the small requests after the ramp. */
+  /** The median and maximum latency of the small requests, excluding the ramp-up. */
   readonly smallMs?: number
   readonly slowestMs?: number
-  /** The peak resident memory. */
+  /** The peak RSS of the node and of the agent. */
   readonly nodeBytes?: number
   readonly agentBytes?: number
-  /** What went on after an outage. */
+  /** Whether the download and the SSH session survived the outage. */
   readonly hasDownload?: boolean
   readonly hasSsh?: boolean
-  /** From an interruption until new requests pass; Infinity if they never did. */
+  /** The time from an interruption until new requests succeed, or Infinity if they never did. */
   readonly recoveryMs?: number
-  /** The new requests that failed until then. */
+  /** The number of requests that failed before recovery. */
   readonly failedCount?: number
-  /** The largest share of the time that a thread has waited for a processor. */
+  /** The largest fraction of the time that any thread spent waiting for a CPU. */
   readonly waitedShare?: number
-  /** The first thing that failed. */
+  /** Describes the first failure, if there was one. */
   readonly failure?: string | undefined
 }
 
-/** Whether a row means anything for a contender. */
+/** Returns whether a scenario applies to the given setup. */
 export function takesPart({ kind }: Contender, { table, isRelayed }: Row): boolean {
   if (kind === 'direct') return table !== 'memory' && table !== 'failover'
   return kind === 'piko' || isRelayed !== true

@@ -1,8 +1,9 @@
-// The wire of packet-link.ts. It carries packets between two tun devices, and delays or loses them.
+// The network emulator for packet-link.ts. Forwards packets between two TUN devices, adding delay,
+// jitter and packet loss.
 //
-// It prints a line when the devices wire0 and wire1 exist. A line "<delay> <jitter> <loss>" on its
-// input (ms, ms and a share; each way) changes the wire, and the end of its input ends it.
-// Packets keep their order, as on a radio link that repeats what it has lost.
+// Prints a line once the devices wire0 and wire1 exist. Each line "<delay> <jitter> <loss>" on
+// stdin sets the delay (ms), jitter (ms) and loss rate (0 to 1) per direction. Exits on EOF.
+// Packets are never reordered, as on a radio link with link-layer retransmission.
 
 #include <fcntl.h>
 #include <linux/if.h>
@@ -16,12 +17,12 @@
 #include <unistd.h>
 
 #define MTU 1500
-// 3 MB, several times what the fastest link has in flight.
+// Buffers 3 MB, which is several times the bytes in flight on the fastest link.
 #define PACKETS_MAX 2048
-// An extra delay lasts for a time between these two.
+// Each random jitter value stays in effect for a random period within this range.
 #define SPELL_MIN_MS 20
 #define SPELL_MAX_MS 100
-// Packets move in rounds. A round for each packet would wake every program on the path for it.
+// The pause between batches. Without batching, each packet would wake every process on the path.
 #define PAUSE_US 2000
 
 struct packet {
@@ -30,7 +31,7 @@ struct packet {
   char bytes[MTU];
 };
 
-// One direction. Its packets are a ring from `head` to `tail`.
+// One direction of the link. `packets` is a ring buffer that runs from `head` to `tail`.
 struct way {
   int from, to;
   unsigned head, tail;
@@ -72,12 +73,12 @@ static void take(struct way *way, double now) {
   }
 }
 
-// Delivers what is due. Returns the milliseconds until the next packet is, or a second.
+// Delivers all due packets. Returns the ms until the next one is due, or 1000 if none is queued.
 static int deliver(struct way *way, double now) {
   for (; way->head != way->tail; way->head++) {
     struct packet *packet = &way->packets[way->head % PACKETS_MAX];
     if (packet->due_ms > now) return packet->due_ms - now;
-    // A device that is down loses the packet.
+    // Ignore write errors: the packet is dropped if the device is down.
     (void)!write(way->to, packet->bytes, packet->length);
   }
   return 1000;
@@ -88,9 +89,9 @@ int main(void) {
   ways[1].from = ways[0].to = open_tun("wire1");
   struct pollfd inputs[] = {{ways[0].from, POLLIN, 0}, {ways[1].from, POLLIN, 0}, {0, POLLIN, 0}};
   srand48(getpid());
-  // A wire does not wait for the programs at its ends.
+  // Raise the priority, so that the processes under test do not delay the emulated link.
   setpriority(PRIO_PROCESS, 0, -10);
-  // A line in a buffer would be hidden from poll.
+  // Disable stdin buffering, because poll cannot see a line that stdio has already buffered.
   setbuf(stdin, NULL);
   puts("ready");
   fflush(stdout);

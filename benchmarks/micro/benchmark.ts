@@ -1,14 +1,14 @@
-/** One hot function in a typical use. */
+/** A microbenchmark that calls one hot-path function with typical input. */
 export interface Benchmark {
   readonly name: string
   /**
-   * Runs the function `count` times. The result must depend on all calls, so that the compiler
-   * removes none.
+   * Calls the function `count` times. The return value must depend on every call, so that the JIT
+   * compiler cannot optimize any call away.
    */
   run(count: number): number
 }
 
-/** What a *.bench.ts file exports. */
+/** The exports of a *.bench.ts file. */
 export interface BenchmarkFile {
   readonly benchmarks: readonly Benchmark[]
 }
@@ -19,11 +19,14 @@ export interface Timing {
   readonly ns: number
 }
 
-/** Short enough for many rounds, and long enough for the clock and garbage collection. */
+/**
+ * The target duration of one sample: short enough to allow many rounds, but long enough to cover
+ * clock resolution and garbage collection.
+ */
 const SAMPLE_MS = 150
 const SAMPLES = 3
 
-/** Times a benchmark. Takes the best of a few samples, because disturbances only add time. */
+/** Times a benchmark. Reports the fastest of several samples, because noise can only add time. */
 export function time(benchmark: Benchmark): Timing {
   const count = calibrate(benchmark)
   let bestMs = Number.POSITIVE_INFINITY
@@ -33,7 +36,9 @@ export function time(benchmark: Benchmark): Timing {
   return { name: benchmark.name, ns: (bestMs / count) * 1e6 }
 }
 
-/** The number of operations that fill a sample. Finding it also gets the function compiled. */
+/**
+ * Returns how many operations take about `SAMPLE_MS`. Calibrating also warms up the JIT compiler.
+ */
 function calibrate(benchmark: Benchmark): number {
   let count = 16
   for (;;) {
@@ -43,7 +48,10 @@ function calibrate(benchmark: Benchmark): number {
   }
 }
 
-/** Processor time, because on a shared machine the clock includes other programs. */
+/**
+ * Runs a benchmark and returns the CPU time used. On a shared machine, wall-clock time would
+ * include other processes.
+ */
 function usedMs(benchmark: Benchmark, count: number): number {
   const before = process.cpuUsage()
   const result = benchmark.run(count)

@@ -4,7 +4,7 @@ import type { Transport } from '../../src/mux/transport.ts'
 import { Flag } from '../../src/yamux/frame.ts'
 import type { Benchmark } from './benchmark.ts'
 
-/** A transport that accepts all bytes at once and counts them. */
+/** A transport that counts and discards all bytes, without backpressure. */
 class NullTransport implements Transport {
   readonly overwrites = false
   readonly bufferedBytes = 0
@@ -21,7 +21,10 @@ class NullTransport implements Transport {
   destroy(): void {}
 }
 
-/** Batches of `frames` data frames. One operation is one frame. */
+/**
+ * Creates a benchmark that encodes and flushes batches of `frames` data frames. Each frame counts
+ * as one operation.
+ */
 function encoding(name: string, payloadBytes: number, frames: number): Benchmark {
   const payload = Buffer.alloc(payloadBytes, 1)
   return {

@@ -2,7 +2,7 @@ import { FrameDecoder } from '../../src/yamux/decoder.ts'
 import { Flag, FrameType, HEADER_BYTES, writeHeader } from '../../src/yamux/frame.ts'
 import type { Benchmark } from './benchmark.ts'
 
-/** Frames in one chunk, as from 32 connections in one turn. */
+/** Frames per chunk, as if 32 connections each wrote a frame in the same event-loop iteration. */
 const FRAMES = 32
 
 function chunkOf(payloadBytes: number): Uint8Array {
@@ -15,7 +15,10 @@ function chunkOf(payloadBytes: number): Uint8Array {
   return chunk
 }
 
-/** Decodes chunks that are split every `pieceBytes` bytes. One operation is one frame. */
+/**
+ * Creates a benchmark that decodes frames from input split every `pieceBytes` bytes. Each frame
+ * counts as one operation.
+ */
 function decoding(name: string, payloadBytes: number, pieceBytes: number): Benchmark {
   const chunk = chunkOf(payloadBytes)
   const pieces: Uint8Array[] = []

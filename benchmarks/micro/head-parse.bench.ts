@@ -30,7 +30,7 @@ const RESPONSE = [
   '',
 ].join('\r\n')
 
-/** Finds the head in a chunk and parses it. */
+/** Creates a benchmark that finds the HTTP message head in a chunk and parses it. */
 function parsing(
   name: string,
   text: string,

@@ -17,12 +17,12 @@ const USAGE = `Times the hot functions.
 A file is a name in benchmarks/micro or its beginning, such as head-parse.
 `
 
-/** Names of benchmarks with a timing from each round. */
+/** Maps each benchmark name to its timings, one per round. */
 type Timings = ReadonlyMap<string, readonly number[]>
 
 /**
- * `npm run bench:micro`: the time of hot functions in nanoseconds, also compared with another
- * commit.
+ * `npm run bench:micro`: times hot-path functions in nanoseconds per operation, optionally
+ * comparing them with another commit.
  */
 function main(argv: readonly string[]): void {
   const { values, positionals } = parseArgs({
@@ -54,7 +54,10 @@ function benchFiles(beginnings: readonly string[]): string[] {
   return files.sort()
 }
 
-/** Runs a file once per round in each tree, in alternation: A B, A B, A B. */
+/**
+ * Runs a benchmark file once per round in each checkout, alternating between the checkouts: A B, A
+ * B, A B.
+ */
 function timeInTurn(
   file: string,
   [ours, other]: readonly [string, string | undefined],
@@ -73,7 +76,10 @@ function collect(into: Map<string, number[]>, timings: readonly Timing[]): void 
   for (const { name, ns } of timings) into.set(name, [...(into.get(name) ?? []), ns])
 }
 
-/** Returns no timings if the functions of the other commit have another signature. */
+/**
+ * Runs a benchmark file in the checkout `tree`. Returns no timings if the file fails on the
+ * comparison commit, where function signatures may differ.
+ */
 function runFile(tree: string, file: string): Timing[] {
   const folder = join(tree, 'benchmarks', 'micro')
   const args = [...process.execArgv, join(folder, 'run-file.ts'), join(folder, file)]
@@ -100,7 +106,7 @@ function figure(value: number): string {
   return value.toFixed(value < 100 ? 1 : 0)
 }
 
-// The checked-out commit is removed when this process exits.
+// Exit on a signal, so that the exit handler removes the temporary Git worktree.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130))
 
 try {

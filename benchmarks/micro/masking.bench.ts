@@ -3,7 +3,10 @@ import type { Benchmark } from './benchmark.ts'
 
 const MASK = 0x37_fa_21_3d
 
-/** Masks a payload that begins `offset` bytes after a word boundary. */
+/**
+ * Creates a benchmark that applies a WebSocket mask to a payload starting `offset` bytes past a
+ * word boundary.
+ */
 function masking(name: string, payloadBytes: number, offset: number): Benchmark {
   const payload = Buffer.alloc(payloadBytes + offset, 1).subarray(offset)
   return {

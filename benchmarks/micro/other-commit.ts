@@ -5,12 +5,12 @@ import { join, resolve } from 'node:path'
 import { BenchError } from '../bench-error.ts'
 
 /**
- * Checks out the sources of another commit with the micro-benchmarks of this one. The folder is
- * removed when the process exits:
+ * Checks out another commit into a temporary Git worktree and copies the current microbenchmarks
+ * into it. The worktree is removed when the process exits.
  *
- *     piko-micro-…/src/               of the other commit
- *                  benchmarks/micro/  of this checkout, so that both run the same files
- *                  node_modules       → that of this checkout
+ *     piko-micro-…/tree/src/               from the other commit
+ *                       benchmarks/micro/  from this checkout, so both run the same benchmarks
+ *                       node_modules       symlink to this checkout's node_modules
  */
 export function checkOutOther(commit: string): string {
   const folder = mkdtempSync(join(tmpdir(), 'piko-micro-'))

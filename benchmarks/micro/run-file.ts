@@ -3,8 +3,8 @@ import { time } from './benchmark.ts'
 import type { BenchmarkFile } from './benchmark.ts'
 
 /**
- * Times one *.bench.ts file in its own process, so that other files do not influence the compiler:
- * `run-file.ts <path>` prints the timings as JSON.
+ * `run-file.ts <path>` times one *.bench.ts file and prints the timings as JSON. Each file runs in
+ * its own process, so that other benchmarks cannot affect JIT optimization.
  */
 const path = process.argv[2] as string
 const { benchmarks } = (await import(pathToFileURL(path).href)) as BenchmarkFile

@@ -2,7 +2,7 @@ import { DEFAULT_SESSION_CONFIG } from '../../src/yamux/config.ts'
 import { StreamSet } from '../../src/yamux/stream-set.ts'
 import type { Benchmark } from './benchmark.ts'
 
-/** Looks up each of the open streams in turn. */
+/** Creates a benchmark that looks up open streams by ID, cycling through all of them. */
 function lookup(streams: number): Benchmark {
   return {
     name: `find one of ${streams} streams`,

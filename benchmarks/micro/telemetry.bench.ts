@@ -14,7 +14,7 @@ const RESPONSE_FIELDS = Object.entries({
   ETag: '"6549d0f1-64"',
 }).flat()
 
-/** Writes a line of the access log, up to the buffer of the log writer. */
+/** Measures formatting an access log line. The log writer's buffering and I/O are not included. */
 const accessLog: Benchmark = {
   name: 'write a line of the access log',
   run(count) {

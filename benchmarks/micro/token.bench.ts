@@ -16,7 +16,7 @@ const verifier = new JwtVerifier({
   onVerified: () => {},
 })
 
-/** Clients, each with its own token. */
+/** Request headers for 256 clients, each with a different token that has already been verified. */
 const requests = await Promise.all(
   Array.from({ length: 256 }, async (_, client) => {
     const claims = { aud: 'piko', sub: `${client}`, exp: secondsFromNow(3_600) }
@@ -26,7 +26,7 @@ const requests = await Promise.all(
   }),
 )
 
-/** The cost of a token after a client's first request. */
+/** Measures verifying a cached token, as happens on every request after a client's first. */
 const known: Benchmark = {
   name: 'verify a known token',
   run(count) {

@@ -39,7 +39,7 @@ const OUTCOME = {
 const SERVICE = { host: '127.0.0.1', port: 3000 }
 const BATCH = 2_048
 
-/** The spans of a recorded request, as far as the bytes for the collector. */
+/** Measures tracing a sampled request on a node, including encoding the spans for the collector. */
 const atNode: Benchmark = {
   name: 'trace a request at the node',
   run(count) {

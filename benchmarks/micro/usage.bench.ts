@@ -1,7 +1,7 @@
 import { UsageMeter } from '../../src/server/features/usage/usage-meter.ts'
 import type { Benchmark } from './benchmark.ts'
 
-/** Requests of 64 endpoints, one after the other. */
+/** Measures usage metering for requests that cycle through 64 endpoints. */
 const usage: Benchmark = {
   name: 'count the usage of a request',
   run(count) {

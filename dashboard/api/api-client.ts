@@ -33,14 +33,17 @@ export class ApiClient {
   private readonly base: string
   /** The bearer token, or '' if there is none. */
   readonly token = signal(sessionStorage.getItem(TOKEN_KEY) ?? '')
-  /** The response to the last write of a replicated record, until the operator dismisses it. */
+  /**
+   * The result of the last write to a replicated record. Kept until the operator dismisses the
+   * warning about it.
+   */
   readonly lastWrite = signal<WriteResult | undefined>(undefined)
   /** How far the node's clock is ahead of the browser's. */
   private clockSkewMs = 0
 
   /**
-   * `base` is the prefix of all API paths. It is relative, so that a reverse proxy can serve the
-   * dashboard under a path prefix.
+   * Creates a client. `baseUrl` is the prefix of all API paths. It is relative, which lets a
+   * reverse proxy serve the dashboard under a path prefix.
    */
   constructor(base: string) {
     this.base = base
@@ -101,7 +104,8 @@ export class ApiClient {
   }
 
   /**
-   * Estimates the clock skew. The `Date` header has whole seconds, so skew under 2 s is ignored.
+   * Estimates the clock skew from the `Date` header. Skew under 2 s is ignored, because the header
+   * has one-second resolution.
    */
   private updateClockSkew(dateMs: number): void {
     const skewMs = dateMs + 500 - Date.now()
@@ -110,15 +114,15 @@ export class ApiClient {
 }
 
 /**
- * Returns the `error` property of the body, or the status if there is none, as in an error page
- * from a reverse proxy.
+ * Returns the `error` property of the JSON body. Falls back to the HTTP status, for example for a
+ * reverse proxy's error page.
  */
 async function readErrorMessage(response: Response): Promise<string> {
   try {
     const { error } = (await response.json()) as { error?: unknown }
     if (typeof error === 'string') return error
   } catch {
-    // Not JSON.
+    // The body is not JSON, so fall back to the status.
   }
   return `status ${response.status} ${response.statusText}`.trim()
 }

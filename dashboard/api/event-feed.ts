@@ -2,7 +2,9 @@ import { signal } from '@preact/signals'
 import { EventParser } from '../../src/sdk/admin/event-parser.ts'
 import { ApiFailure, type ApiClient } from './api-client.ts'
 
-/** A connection that is idle for this long is dead: the node sends a keep-alive every 15 s. */
+/**
+ * Idle time after which the connection is considered dead. The node sends a heartbeat every 15 s.
+ */
 const IDLE_TIMEOUT_MS = 40_000
 
 const RETRY_MIN_MS = 500
@@ -25,7 +27,7 @@ export class EventFeed<Data> {
   private readonly options: FeedOptions<Data>
   private readonly closed = new AbortController()
   private lastEventId = ''
-  /** Cuts the current backoff delay short. */
+  /** Interrupts the current backoff delay. */
   private wake = (): void => {}
 
   constructor(options: FeedOptions<Data>) {
@@ -83,7 +85,8 @@ export class EventFeed<Data> {
   private dispatchEvents(parser: EventParser, text: string): void {
     for (const { id, type, data } of parser.read(text)) {
       this.lastEventId = id ?? this.lastEventId
-      // The node sends a `slow` event before it disconnects a slow consumer. It has no feed data.
+      // Skip the `slow` event, which carries no feed data. The node sends it before it disconnects
+      // a slow consumer.
       if (data !== '' && type !== 'slow') this.options.onData(JSON.parse(data) as Data)
     }
   }

@@ -2,10 +2,10 @@ import { batch, signal } from '@preact/signals'
 import type { ApiClient, ApiFailure } from './api-client.ts'
 
 /**
- * An API response that is polled while a component watches it and the tab is visible. After a
- * failure, the last value is kept along with the error.
+ * An API response that is polled while at least one component subscribes to it and the tab is
+ * visible. After a failure, the last value is kept along with the error.
  *
- *     first watcher ─▶ fetch ─▶ wait ─▶ fetch … ─▶ last watcher leaves
+ *     first subscriber ─▶ fetch ─▶ wait ─▶ fetch … ─▶ last subscriber unsubscribes
  */
 export class LiveDocument<Document> {
   readonly document = signal<Document | undefined>(undefined)
@@ -17,8 +17,8 @@ export class LiveDocument<Document> {
   private watcherCount = 0
   private timer: number | undefined
   /**
-   * Whether a fetch is in flight. `again` means that a refresh was requested meanwhile, so the
-   * response may be stale and another fetch must follow.
+   * The fetch state: `no` if idle, `once` if a fetch is in flight, and `again` if a refresh was
+   * requested during that fetch and another fetch must follow.
    */
   private fetchState: 'no' | 'once' | 'again' = 'no'
   private intervalMs = 0
@@ -32,7 +32,7 @@ export class LiveDocument<Document> {
     return this.watcherCount > 0
   }
 
-  /** Starts polling. Returns a function that stops watching. */
+  /** Subscribes to the response and starts polling. Returns a function that unsubscribes. */
   watch(intervalMs: number): () => void {
     this.intervalMs = intervalMs
     this.watcherCount += 1
@@ -89,7 +89,7 @@ export class LiveDocument<Document> {
 
 const CACHE_ENTRIES_MAX = 40
 
-/** A cache of polled responses by API path, so a remounted component has data immediately. */
+/** Caches polled responses by API path, so that a remounted component has data immediately. */
 export class LiveDocuments {
   private readonly api: ApiClient
   private readonly byPath = new Map<string, LiveDocument<unknown>>()
@@ -108,7 +108,7 @@ export class LiveDocuments {
     return entry as LiveDocument<Document>
   }
 
-  /** Refetches every watched document, for example after the token changes. */
+  /** Refetches every response that is being polled, for example after the token changes. */
   refresh(): void {
     for (const document of this.byPath.values()) if (document.isWatched) void document.refresh()
   }

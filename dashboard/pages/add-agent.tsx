@@ -37,7 +37,10 @@ export function AddAgent({ onCreate }: { readonly onCreate?: () => void }): JSX.
   )
 }
 
-/** The dialog's content. The join key is held only here and is discarded when the dialog closes. */
+/**
+ * The content of the "Add an agent" dialog. The join key is stored only in this component and is
+ * discarded when the dialog closes.
+ */
 function AddAgentSteps({
   onCreate,
   close,
@@ -90,7 +93,7 @@ function JoinKeyFields(): JSX.Element {
             <option value="network">Network of hosts and ports</option>
           </select>
         </Field>
-        <Field title="Shared endpoints" hint="Optional; the machines serve these as replicas">
+        <Field title="Shared endpoints" hint="Optional; endpoints that all of these machines serve">
           <input name="shared" placeholder="acme" spellcheck={false} autocapitalize="off" />
         </Field>
         <Field title="Labels" hint="Optional; comma-separated">
@@ -107,7 +110,7 @@ function JoinKeyFields(): JSX.Element {
         </Field>
         <Field
           title="Re-imaged machines"
-          hint="A machine that requests its old name with a new key pair"
+          hint="When a machine enrolls under an existing name with a new key pair"
         >
           <select name="reenroll">
             <option value="never">Reject</option>
@@ -135,16 +138,16 @@ function JoinKeyFields(): JSX.Element {
 }
 
 /**
- * Builds the API request from the form. Throws only for input that the node would misinterpret; the
- * node validates the rest.
+ * Builds the request to create a join key from the form. Throws only for input that the node would
+ * misinterpret. The node validates everything else.
  */
 function buildJoinKeyRequest(form: FormData): JoinKeyRequestDocument {
   const getField = (name: string): string => ((form.get(name) ?? '') as string).trim()
   const [names, uses] = [getField('names'), Number(getField('uses'))]
-  if (uses > 1 && !names.endsWith('*')) throw new Error('for several machines, end the name with *')
+  if (uses > 1 && !names.endsWith('*')) throw new Error('to enroll several machines, the name must end with *')
   const labels = splitCommaList(getField('labels')).map((text) => {
     const [, key, value] = /^\s*([^=]+?)\s*=\s*(.*?)\s*$/.exec(text) ?? []
-    if (key === undefined) throw new Error(`write labels as name=value, not “${text}”`)
+    if (key === undefined) throw new Error(`labels must have the form name=value, but got “${text}”`)
     return [key, value ?? ''] as const
   })
   const [shared, reenroll] = [splitCommaList(getField('shared')), getField('reenroll')]
@@ -161,7 +164,10 @@ function buildJoinKeyRequest(form: FormData): JoinKeyRequestDocument {
   }
 }
 
-/** A documentation address (RFC 5737), so the command exposes nothing if it is run unchanged. */
+/**
+ * An example allowlist entry. It uses a documentation address (RFC 5737), so the command exposes
+ * nothing if it is run unchanged.
+ */
 const EXAMPLE_ALLOW_ENTRY = '192.0.2.7:5432'
 
 function EnrollmentInstructions(props: {

@@ -4,8 +4,8 @@ import type { WriteResult } from '../../src/server/records/record-backend.ts'
 import { type ApiClient, ApiFailure, describeFailure } from '../api/api-client.ts'
 
 /**
- * Concurrent requests per batch. Browsers allow six connections per host, and the page keeps
- * polling meanwhile.
+ * Maximum number of concurrent requests in a bulk action. Browsers allow six connections per host,
+ * and polling needs some of them.
  */
 const CONCURRENCY = 4
 
@@ -39,8 +39,9 @@ export function buildAgentPath(
 }
 
 /**
- * Builds the approval path. It pins the fingerprint shown on the page, so that a different key pair
- * that has requested the name since then is not approved.
+ * Builds the API path for approving an agent. The path includes the key fingerprint shown on the
+ * page, so the approval cannot apply to a different key pair that has since requested the same
+ * name.
  */
 export function buildApprovalPath(agent: ListedAgentDocument): string {
   const fingerprint = agent.enrollment?.key_fingerprint
@@ -48,7 +49,10 @@ export function buildApprovalPath(agent: ListedAgentDocument): string {
   return fingerprint === undefined ? path : `${path}&key_fingerprint=${fingerprint}`
 }
 
-/** Includes the fingerprint, so that a row is deselected if another key pair takes its name. */
+/**
+ * Returns the key that identifies a selected row. It includes the key fingerprint, so the row is
+ * deselected if another key pair takes over the agent's name.
+ */
 function getSelectionKey(agent: ListedAgentDocument): string {
   return `${getAgentKey(agent)} ${agent.enrollment?.key_fingerprint}`
 }
@@ -105,7 +109,8 @@ export class AgentBatch {
           const isUnresponsive = error instanceof ApiFailure && error.status === 0
           const caveat = isUnresponsive ? '; the change may have been applied' : ''
           errors.set(agent, describeFailure(error) + caveat)
-          // Skip the remaining agents, since each request could take the full timeout.
+          // The node is unresponsive. Skip the remaining agents, since each request could take the
+          // full timeout.
           if (isUnresponsive) skipped.push(...queue.splice(0))
         }
         updateReport()

@@ -58,19 +58,19 @@ export const PENDING_CAUSES = {
   forgotten: {
     short: 'Forgotten',
     long:
-      'The agent claims that it was enrolled before, as happens after a restore. This cannot ' +
-      'be verified.',
+      'The agent claims that it was enrolled before, but the cluster has no record of it. ' +
+        'This can happen after a restore from backup, and cannot be verified.',
   },
 } as const
 
 /**
- * Returns the confirmation prompt for an approval. Undefined for a new agent with no contested
- * endpoints, which needs no confirmation.
+ * Returns the confirmation prompt for approving an agent. Returns undefined if no confirmation is
+ * needed: the agent is new and requests no endpoint that someone else has served.
  */
 function getApprovalPrompt({ enrollment }: ListedAgentDocument): string | undefined {
   const { cause = 'new', contested } = enrollment ?? {}
   if (contested !== undefined)
-    return `${contested} was previously served by someone else. Approve anyway?`
+    return `${contested} was previously served by another agent or program. Approve anyway?`
   return cause === 'new' ? undefined : `${PENDING_CAUSES[cause].long} Does the fingerprint match?`
 }
 

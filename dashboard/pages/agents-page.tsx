@@ -135,7 +135,10 @@ function AgentTable({ result: { agents, total }, batch, onChange }: TableProps):
   )
 }
 
-/** Only enrolled agents have a record that an operator can modify. */
+/**
+ * Returns whether the agent is enrolled. Only enrolled agents have a record that an operator can
+ * modify.
+ */
 function isEnrolled({ enrollment }: ListedAgentDocument): boolean {
   return enrollment !== undefined
 }

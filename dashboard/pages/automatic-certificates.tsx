@@ -13,7 +13,10 @@ import { CertificateActions, NewAccountButton } from './certificate-actions.tsx'
 
 const ROWS_MAX = 20
 
-/** The tone of each certificate state. Also the sort order: states that need attention first. */
+/**
+ * The status colour of each certificate state. The key order is the table's sort order, with states
+ * that need attention first.
+ */
 const TONES = {
   failing: 'bad',
   deferred: 'warning',

@@ -96,7 +96,7 @@ function CaptureStatus({ capture }: { readonly capture: CapturedRequestsDocument
   )
 }
 
-/** Notes on what the capture is missing: dropped requests and bodies. */
+/** Shows notices about data missing from the capture: dropped requests and unrecorded bodies. */
 function CaptureNotes({ capture }: { readonly capture: CapturedRequestsDocument }): JSX.Element {
   const { dropped, bodies } = capture
   return (
@@ -123,7 +123,10 @@ interface RequestsProps {
 function Requests({ requests, isRunning }: RequestsProps): JSX.Element {
   const expandedKey = useSignal<number | undefined>(undefined)
   const rowLimit = useSignal(PAGE_SIZE)
-  /** The list as it was when a row was expanded, so that new requests don't scroll the row away. */
+  /**
+   * A snapshot of the list taken when a row is expanded. It keeps new requests from pushing the row
+   * out of view.
+   */
   const frozenRequests = useSignal<readonly CapturedRequest[] | undefined>(undefined)
   if (requests.length === 0) {
     return isRunning ? (

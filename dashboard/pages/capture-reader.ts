@@ -14,16 +14,22 @@ const REQUESTS_MAX = 5_000
 const RUNNING_POLL_MS = 1_000
 const FINISHED_POLL_MS = 5_000
 
-/** How long a new capture may take to reach the other nodes. A 404 in that time is ignored. */
+/**
+ * How long a new capture may take to propagate to the other nodes. 404 responses are ignored during
+ * this time.
+ */
 const PROPAGATION_MS = 3_000
 
 export type CapturedRequest = LoggedRequest & CapturedRequestDocument
 
 /** Pages through an endpoint's capture, then polls for newly recorded requests. */
 export class CaptureReader {
-  /** Undefined if there is no capture, or if nothing has been loaded yet. */
+  /**
+   * The latest capture response. Undefined if there is no capture, or if nothing has been loaded
+   * yet.
+   */
   readonly capture = signal<CapturedRequestsDocument | undefined>(undefined)
-  /** Newest first. */
+  /** The captured requests, newest first. */
   readonly requests = signal<readonly CapturedRequest[]>([])
   readonly failure = signal<ApiFailure | undefined>(undefined)
   /** True if the API reported that there is no capture. */

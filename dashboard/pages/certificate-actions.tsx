@@ -65,8 +65,8 @@ export function NewAccountButton({ onChange }: ChangeProps): JSX.Element {
     <Action
       label="New account"
       confirmation={
-        'Existing certificates stay in use. CAA records with ' +
-        'accounturi must be updated to the new URL.'
+        'Existing certificates stay in use. CAA records that set accounturi must be updated ' +
+          'to the new account URL.'
       }
       run={replace}
     />

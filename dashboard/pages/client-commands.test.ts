@@ -51,7 +51,7 @@ test.each([
     undefined,
     "--connect.url https://piko.example -- 5432 '--connect.url=http://a'",
   ],
-])('ClientCommands: builds the forward command for %j and target %s', (endpoint, target, rest) => {
+])('ClientCommands: builds the "piko forward" command for the endpoint %j and the target %s', (endpoint, target, rest) => {
   expect(commands(WILDCARD).forward(endpoint, 5432, target)).toBe(`piko forward tcp ${rest}`)
 })
 

@@ -117,8 +117,8 @@ export class ClientCommands {
 }
 
 /**
- * Splits a command into parts. Agents choose their endpoint ids, so if an operand starts with `-`,
- * the operands go after `--`, where they cannot be mistaken for flags.
+ * Builds the parts of a command line. If an operand starts with `-`, all operands go after `--` so
+ * that they are not parsed as flags. This can happen because agents choose their own endpoint ids.
  */
 function buildCommandParts(command: string, operands: readonly string[], flags: readonly string[]) {
   const words = operands.map(shellQuote).join(' ')
@@ -127,7 +127,10 @@ function buildCommandParts(command: string, operands: readonly string[], flags: 
     : [`${command} ${words}`, ...flags]
 }
 
-/** Picks a local port for a target such as `db:5432`. Privileged ports are shifted by 10,000. */
+/**
+ * Picks a local port for a target such as `db:5432`. Uses the target's port, plus 10,000 if it is a
+ * privileged port.
+ */
 export function pickLocalPort(target: string): number {
   const port = Number(target.slice(target.lastIndexOf(':') + 1))
   return port < 1_024 ? port + 10_000 : port

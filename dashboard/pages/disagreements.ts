@@ -1,8 +1,8 @@
 import type { NodeDocument } from '../../src/server/features/nodes/cluster-operations.ts'
 
 /**
- * Returns a message for each peer status on which another node disagrees with the node that served
- * the request. Brief disagreement is normal right after a node joins or leaves.
+ * Returns a message for each case in which another node sees a peer's status differently than the
+ * node serving the dashboard. Brief disagreement is normal right after a node joins or leaves.
  */
 export function findDisagreements(nodes: readonly NodeDocument[]): string[] {
   const status = new Map(nodes.map((node) => [node.id, node.status]))

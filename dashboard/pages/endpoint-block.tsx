@@ -20,7 +20,7 @@ const DURATIONS = {
 type Duration = keyof typeof DURATIONS
 
 export interface BlockState {
-  /** Undefined if the endpoint is not blocked. */
+  /** The endpoint's active block, or undefined if it is not blocked. */
   readonly value: BlockDocument | undefined
   readonly refresh: () => void
 }
@@ -39,7 +39,10 @@ interface BlockProps {
   readonly block: BlockState
 }
 
-/** Shows a button that temporarily blocks an endpoint or, if it is blocked, a notice. */
+/**
+ * Shows a button that temporarily blocks an endpoint. If the endpoint is already blocked, shows a
+ * notice with an unblock button instead.
+ */
 export function EndpointBlock({ endpoint, block }: BlockProps): JSX.Element {
   const { api } = useApp()
   const duration = useSignal<Duration>('1h')
@@ -53,7 +56,7 @@ export function EndpointBlock({ endpoint, block }: BlockProps): JSX.Element {
   const unblock = async (): Promise<string> => {
     await api.call('DELETE', path)
     block.refresh()
-    return 'Its agents will reconnect within 10 s.'
+    return 'The endpoint’s agents will reconnect within 10 s.'
   }
   if (block.value !== undefined) {
     const { until, reason } = block.value

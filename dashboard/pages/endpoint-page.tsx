@@ -57,7 +57,8 @@ function EndpointView({ endpoint }: ViewProps): JSX.Element {
   const block = useBlock(endpoint)
   const isNotFound = failure?.status === 404
   const detail = isNotFound ? undefined : value
-  // An endpoint is a network if its agents say so or, while offline, if services route through it.
+  // An endpoint is a network if its agents report it as one. While it is offline, it counts as a
+  // network if any network service routes through it.
   const isNetwork =
     detail?.network !== undefined ||
     (detail?.state !== 'online' && services?.services[0] !== undefined)

@@ -13,7 +13,7 @@ const COLUMNS: readonly Column<PortDocument>[] = [
   {
     title: 'Open to',
     cell: (port) =>
-      port.public ? 'Everyone' : port.networks.join(', ') || 'Clients that need no token',
+      port.public ? 'Everyone' : port.networks.join(', ') || 'Clients allowed without a token',
   },
   {
     title: 'Expires',

@@ -184,8 +184,8 @@ function EndpointStatus({ row }: { readonly row: Row }): JSX.Element {
       </StatusIndicator>
     )
   }
-  // Only the agent knows whether a network service's target is up, and this list doesn't query
-  // agents.
+  // Show no health status for a network service. Only the agent knows whether the target is up, and
+  // this list doesn't query agents.
   if (row.via !== undefined && !isFailing(lastMinute)) {
     return (
       <span class="through">

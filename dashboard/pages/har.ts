@@ -54,7 +54,7 @@ function toHarEntry(request: CapturedRequestDocument): object {
       bodySize: request.response_bytes,
     },
     cache: {},
-    // The node records only the total duration.
+    // The node records only the total duration, so report all of it as wait time.
     timings: { send: 0, wait: durationMs, receive: 0 },
     comment: [request.endpoint_id, request.node_id, request.reason].filter(Boolean).join(', '),
   }
@@ -68,7 +68,7 @@ function getContentType(headers: HeaderMap): string {
 function toHarContent({ text, base64 = '', truncated }: CapturedBodyDocument): object {
   return {
     ...(text === undefined ? { text: base64, encoding: 'base64' } : { text }),
-    ...(truncated && { comment: 'the beginning' }),
+    ...(truncated && { comment: 'truncated' }),
   }
 }
 

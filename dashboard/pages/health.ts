@@ -16,7 +16,7 @@ export interface Problem {
   readonly detail?: string
   /** When the problem started (RFC 3339). */
   readonly since?: string
-  /** The page with more detail. `query` holds its filters. */
+  /** The dashboard page with more detail. `query` sets that page's filters. */
   readonly page: string
   readonly query?: Readonly<Record<string, string>>
 }
@@ -29,7 +29,7 @@ export interface Health {
 
 export interface HealthInputs {
   readonly cluster: ClusterDocument
-  /** Undefined until loaded, as are `limits` and `reported`. */
+  /** `traffic`, `limits` and `reportedProblems` are undefined until they have loaded. */
   readonly traffic: TrafficDocument | undefined
   readonly limits: LimitsDocument | undefined
   readonly reported: ProblemsDocument | undefined
@@ -127,8 +127,8 @@ function findNodeProblems({ nodes, agreeing_nodes: agreeingCount }: ClusterDocum
 }
 
 /**
- * Converts the problems that nodes report. A problem reported by several nodes is listed once, with
- * the earliest start time.
+ * Converts the problems reported by nodes to dashboard problems. A problem reported by several
+ * nodes is listed once, with the earliest start time.
  */
 function mergeReportedProblems({ problems }: ProblemsDocument): Problem[] {
   return problems.flatMap((problem): Problem[] => {
@@ -149,8 +149,8 @@ function mergeReportedProblems({ problems }: ProblemsDocument): Problem[] {
 }
 
 /**
- * Warns about nodes that didn't report their problems. Unreachable nodes never do, and
- * `findNodeProblems` already covers them.
+ * Warns about nodes whose problem list could not be fetched. There is no warning if unreachable
+ * nodes account for all of them, because `findNodeProblems` reports those.
  */
 function findMissingReports(
   { missing_nodes: missing }: ProblemsDocument,
@@ -175,7 +175,8 @@ export function getRecentErrorRate(traffic: TrafficDocument): number {
   const recent = traffic.points.slice(-RECENT_POINTS)
   const requests = recent.reduce((sum, point) => sum + point.requests, 0)
   const errors = recent.reduce((sum, point) => sum + point.errors, 0)
-  // The per-point error counts include client-side errors, so cap them at the total without those.
+  // The per-point error counts include client-side errors. Cap their sum at the total number of
+  // errors that were not caused by clients.
   const failed =
     Math.min(errors, countFailures(traffic.errors)) +
     recent.reduce((sum, point) => sum + countServiceErrors(point), 0)

@@ -14,7 +14,10 @@ import { AddAgent } from './add-agent.tsx'
 
 type JoinKey = JoinKeysDocument['join_keys'][number]
 
-/** Lists the join keys that agents enroll with, newest first. Their secrets are not stored. */
+/**
+ * Lists the join keys that agents enroll with, newest first. The key secrets are not stored, so
+ * they cannot be shown.
+ */
 export function JoinKeysPage(): JSX.Element {
   const { router } = useApp()
   const q = router.route.value.query.get('q') ?? ''

@@ -6,7 +6,7 @@ const AGENTS = [
   { fleet: 'pumps', site: 'south', constructor: 'a, b=c' },
 ]
 
-test('createLabelEdit: applies only the changed labels to each agent', () => {
+test('createLabelEdit: a bulk edit applies only the changed labels to each agent', () => {
   const before = buildLabelRows(AGENTS)
   expect(before.map(({ value }) => value)).toEqual([undefined, 'pumps', undefined, undefined])
   expect(createLabelEdit(before, [...before, { name: '', value: '' }])).toBeUndefined()
@@ -23,6 +23,6 @@ test.each([
   [{ name: 'Site', value: 'b' }, 'the name “Site” must'],
   [{ name: '', value: 'b' }, 'the name “” must'],
   [{ name: 'note', value: 'b'.repeat(65) }, 'longer than 64'],
-])('createLabelEdit: rejects the row %j', (row, message) => {
+])('createLabelEdit: rejects the invalid label row %j', (row, message) => {
   expect(() => createLabelEdit([], [{ name: 'site', value: 'a'.repeat(64) }, row])).toThrow(message)
 })

@@ -5,7 +5,10 @@ type Labels = Readonly<Record<string, string>>
 
 export interface LabelRow {
   readonly name: string
-  /** Undefined if the selected agents have different values and the operator hasn't entered one. */
+  /**
+   * The label value. Undefined if it differs between the selected agents and the operator hasn't
+   * entered a new value.
+   */
   readonly value: string | undefined
 }
 
@@ -20,8 +23,9 @@ export function buildLabelRows(agentLabels: readonly Labels[]): LabelRow[] {
 }
 
 /**
- * Diffs the rows, and returns a function that applies the same changes to any agent's labels.
- * Returns undefined if nothing changed. Throws if a row is not a valid label.
+ * Compares the label rows before and after editing, and returns a function that applies the same
+ * changes to any agent's labels. Returns undefined if nothing changed. Throws if a row is not a
+ * valid label.
  */
 export function createLabelEdit(
   before: readonly LabelRow[],

@@ -16,13 +16,16 @@ interface EditorProps {
   /** The button text. */
   readonly label: string
   readonly agents: readonly ListedAgentDocument[]
-  /** Applies the change to the agents. If it rejects, the dialog stays open and shows the error. */
+  /**
+   * Applies the change to the agents. If the promise rejects, the dialog stays open and shows the
+   * error.
+   */
   readonly save: (apply: AgentChange['apply']) => Promise<unknown> | undefined
 }
 
 /**
- * Whether an agent's labels can be edited. A re-imaged or forgotten agent has no enrollment record
- * until it is approved.
+ * Returns whether an agent's labels can be edited. An agent that is pending re-enrollment has no
+ * enrollment record until it is approved.
  */
 export function canEditLabels({ state, enrollment }: ListedAgentDocument): boolean {
   return enrollment !== undefined && state !== 'removed' && (enrollment.cause ?? 'new') === 'new'
@@ -86,8 +89,8 @@ function LabelForm({ agents, save, close }: Omit<EditorProps, 'label'> & { close
 }
 
 /**
- * One label in the form. Calling `onChange` without a row removes it. The last row is blank, for
- * adding a label.
+ * The inputs for one label. Calling `onChange` with no argument removes the label. The last row is
+ * empty and is used to add a label.
  */
 function LabelInputRow(props: {
   row: LabelRow
@@ -124,8 +127,8 @@ function LabelInputRow(props: {
 }
 
 /**
- * Applies an edit to one agent. The API replaces all labels at once, so they are refetched first in
- * case another operator changed them.
+ * Applies a label edit to one agent. The API replaces all labels at once, so the current labels are
+ * fetched first to preserve other operators' changes.
  */
 async function relabel(
   api: ApiClient,

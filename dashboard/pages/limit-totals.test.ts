@@ -21,7 +21,7 @@ const createLimits = (...nodes: readonly Partial<NodeLimitsDocument>[]): LimitsD
   missing_nodes: [],
 })
 
-test('listCertificates: lists a certificate shared by several nodes once, soonest expiry first', () => {
+test('listCertificates: deduplicates certificates across nodes and sorts them by expiry', () => {
   const late = { port: 'proxy', expires_at: '2027-01-01T00:00:00Z' } as const
   const soon = { port: 'admin', expires_at: '2026-01-01T00:00:00Z' } as const
   expect(
@@ -32,7 +32,7 @@ test('listCertificates: lists a certificate shared by several nodes once, soones
   ])
 })
 
-test('refusals and exceeded limits are summed over all nodes, omitting zero counts', () => {
+test('rejection and exceeded-limit counts are summed over all nodes, and zero counts are omitted', () => {
   const refusal = { port: 'proxy', reason: 'expired', total: 2 } as const
   const limits = createLimits(
     { refusals: [refusal], exceeded: [{ limit: 'max_conns', total: 0 }] },

@@ -145,18 +145,18 @@ function NodeActions({ id, isDraining, isOnlyNode, onChange }: ActionsProps): JS
   const drain = async (): Promise<string> => {
     const { tunnels } = await api.call<DrainDocument>('POST', `${nodePath}/drain`)
     onChange()
-    return `${pluralize(tunnels, 'tunnel')} to move.`
+    return `Draining ${pluralize(tunnels, 'tunnel')}.`
   }
   const undrain = async (): Promise<string> => {
     await api.call<DrainDocument>('DELETE', `${nodePath}/drain`)
     onChange()
-    return 'The node accepts requests and tunnels again.'
+    return 'The node is accepting requests and tunnels again.'
   }
   const rebalance = async (): Promise<string> => {
     const { moving } = await api.call<RebalanceDocument>('POST', `${nodePath}/rebalance`)
     onChange()
     return moving === 0
-      ? 'The node has no more tunnels than average.'
+      ? 'Nothing to rebalance: the node has no more tunnels than average.'
       : `Moving ${pluralize(moving, 'tunnel')}.`
   }
   // The drain and undrain buttons share a key, so that focus is kept when one replaces the other.

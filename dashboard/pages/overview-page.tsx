@@ -59,11 +59,14 @@ export function OverviewPage(): JSX.Element {
   )
 }
 
-/** The health headline. It reports a healthy cluster only once the nodes' problems have loaded. */
+/**
+ * The cluster health summary. It shows the cluster as healthy only after the nodes' problem lists
+ * have loaded.
+ */
 function HealthSummary(props: {
   readonly cluster: ClusterDocument
   readonly traffic: TrafficDocument | undefined
-  /** True while there are no endpoints. Only problems are shown then. */
+  /** True while the cluster has no endpoints. In that case, only problems are shown. */
   readonly isFirstStart?: boolean
 }): JSX.Element | null {
   const { cluster, traffic, isFirstStart = false } = props
@@ -134,7 +137,7 @@ function FailingEndpoints({ traffic }: { readonly traffic: TrafficDocument }): J
   )
 }
 
-/** Key cluster-wide numbers. */
+/** Shows cluster-wide counts of nodes, endpoints, tunnels and requests. */
 function ClusterStats(props: {
   readonly cluster: ClusterDocument
   readonly traffic: TrafficDocument

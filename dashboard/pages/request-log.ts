@@ -17,7 +17,10 @@ export interface LoggedRequest extends RequestDocument {
 /** A live log of completed requests across the cluster, newest first. */
 export class RequestLog {
   readonly requests = signal<readonly LoggedRequest[]>([])
-  /** How many matching requests the server has skipped since the feed started. */
+  /**
+   * How many matching requests the server has dropped from the feed, because of its rate limit,
+   * since the feed started.
+   */
   readonly skipped = signal(0)
   readonly missingNodes = signal<RequestsDocument['missing_nodes']>([])
   readonly isPaused = signal(false)
@@ -42,7 +45,10 @@ export class RequestLog {
     if (!this.isPaused.peek()) this.connect()
   }
 
-  /** Pausing closes the stream, so nodes stop collecting requests for this page. */
+  /**
+   * Pauses or resumes the log. Pausing closes the stream, so nodes stop collecting requests for
+   * this page.
+   */
   setPaused(isPaused: boolean): void {
     this.isPaused.value = isPaused
     if (isPaused) this.close()

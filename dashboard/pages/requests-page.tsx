@@ -105,7 +105,7 @@ function RequestRows({ log }: { readonly log: RequestLog }): JSX.Element | null 
   const toggle = (key: number): void => {
     const isOpening = expandedKey.value !== key
     expandedKey.value = isOpening ? key : undefined
-    // Pause, so that new requests don't scroll the expanded row away.
+    // Pause the log, so that new requests don't push the expanded row out of view.
     if (isOpening) log.setPaused(true)
   }
   const requests = log.requests.value

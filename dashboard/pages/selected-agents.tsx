@@ -106,8 +106,9 @@ export function SelectedAgents(props: BatchProps & { readonly onChange: () => vo
 }
 
 /**
- * Returns a fingerprint warning for agents that are re-imaged, forgotten or contested. Anyone can
- * claim to be a forgotten agent, so these must not be approved unnoticed in a batch of new ones.
+ * Returns a prompt to verify key fingerprints if any of the agents is re-enrolling or requests an
+ * endpoint that someone else has served. Anyone can claim to be a previously enrolled agent, so
+ * these agents must not be approved unnoticed in a batch of new ones.
  */
 function formatFingerprintWarning(pending: readonly ListedAgentDocument[]): string {
   const unverified = pending.filter(({ enrollment }) => {

@@ -21,7 +21,8 @@ const ENDPOINTS_MAX = 50
 export function UsagePage(): JSX.Element {
   const { router, nowMs } = useApp()
   const days = parseOption(PERIODS, router.route.value.query.get('days'), '1')
-  // Usage is counted in whole hours. Rounding also keeps the polled URL stable within an hour.
+  // Round down to the hour, because usage is counted in whole hours. This also keeps the polled URL
+  // stable within an hour.
   const toMs = Math.floor(nowMs.value / HOUR_MS) * HOUR_MS
   const from = new Date(toMs - Number(days) * 24 * HOUR_MS).toISOString()
   const { value, failure } = useDocument<UsageDocument>(
@@ -96,7 +97,7 @@ function UsageTables({ usage }: { readonly usage: UsageDocument }): JSX.Element 
   )
 }
 
-/** Names the top tenant by requests and by bytes, which may differ. */
+/** Describes which tenant has the most requests and which has the most bytes. */
 function describeTopTenants(tenants: UsageDocument['tenants']): string {
   type Tenant = UsageDocument['tenants'][number]
   const findTop = (metric: (tenant: Tenant) => number): string => {

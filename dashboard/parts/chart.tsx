@@ -22,8 +22,8 @@ export interface ChartProps {
 const HEIGHT = 40
 
 /**
- * A line chart of the last 15 minutes, headed by the latest value. Hovering shows a tooltip with
- * the values at that time.
+ * A line chart of the last 15 minutes, with the latest value shown above it. Hovering shows a
+ * tooltip with the values at that time.
  */
 export function Chart({ title, lines, times, format, summary }: ChartProps): JSX.Element {
   const hovered = useSignal<number | undefined>(undefined)
@@ -114,7 +114,10 @@ function Plot({ lines, hoverIndex, yMax }: PlotProps): JSX.Element {
   )
 }
 
-/** Builds the SVG path of a series, with gaps for missing values. An isolated value is a dash. */
+/**
+ * Builds the SVG path of a series, with gaps for missing values. An isolated value is drawn as a
+ * short dash.
+ */
 export function buildLinePath(values: readonly (number | undefined)[], yMax: number): string {
   let path = ''
   let isInSegment = false

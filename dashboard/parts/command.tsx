@@ -4,7 +4,10 @@ import type { JSX } from 'preact'
 
 const FEEDBACK_MS = 2_000
 
-/** A shell command with a copy button. If the clipboard is unavailable, it selects the text. */
+/**
+ * Shows a shell command with a copy button. If the clipboard is unavailable, the button selects the
+ * text instead.
+ */
 export function Command({ text }: { readonly text: string }): JSX.Element {
   const code = useRef<HTMLElement>(null)
   const feedback = useSignal('')
@@ -22,7 +25,7 @@ export function Command({ text }: { readonly text: string }): JSX.Element {
   return (
     <div class="command">
       <code ref={code} tabIndex={0}>
-        {/* Keep the browser from wrapping inside a flag, after a hyphen. */}
+        {/* Keep the browser from breaking a line at a hyphen inside a flag. */}
         {text
           .split(/(\s+)/)
           .map((part, index) =>

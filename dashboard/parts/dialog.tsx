@@ -27,7 +27,7 @@ export function Dialog({ title, onClose, children }: DialogProps): JSX.Element {
 interface FormProps {
   /** The text of the submit button. */
   readonly submitLabel: string
-  /** Submits the form. If it rejects, the form stays open and shows the error. */
+  /** Submits the form. If the promise rejects, the form stays open and shows the error. */
   readonly onSubmit: (form: FormData) => Promise<void>
   readonly onCancel: () => void
   readonly children: ComponentChildren

@@ -16,7 +16,7 @@ const EVENTS: Readonly<Partial<Record<EventType, EventDisplay>>> = {
   'node.unreachable': { tone: 'bad', text: 'is unreachable' },
   'node.returned': { tone: 'good', text: 'is reachable again' },
   'node.draining': { tone: 'warning', text: 'is draining' },
-  'node.uninformed': { tone: 'bad', text: 'started without the cluster’s state' },
+  'node.uninformed': { tone: 'bad', text: 'started before syncing the cluster’s state' },
   'node.left': { tone: 'idle', text: 'shut down' },
   'problem.raised': { tone: 'bad', text: 'raised the problem' },
   'problem.cleared': { tone: 'good', text: 'cleared the problem' },

@@ -5,7 +5,7 @@ import { buildHref } from '../router.ts'
 interface LabelsProps {
   /** Formatted labels, such as `region=eu`. */
   readonly labels: readonly string[]
-  /** The page whose search each label links to. */
+  /** The dashboard page to open when a label is clicked. The label becomes its search query. */
   readonly page: string
 }
 

@@ -3,7 +3,10 @@ import { useRef } from 'preact/hooks'
 import { type DocumentState, useApp, useDocument } from '../app.ts'
 import { formatCount } from './quantities.ts'
 
-/** The initial row count: a few screens. Kept small because layout dominates a list's load time. */
+/**
+ * The number of rows shown initially. It is small because browser layout dominates a list's load
+ * time.
+ */
 const INITIAL_ROWS = 40
 /** How many rows each click on "Show more" adds. The API returns at most 1,000. */
 const ROWS_INCREMENT = 100

@@ -3,7 +3,10 @@ type Counts = Readonly<Record<string, number>>
 /** Request outcomes: Piko's errors by cause, and service responses by status class. */
 export interface Outcomes {
   readonly errors: Counts
-  /** Missing if a load balancer routed the dashboard's request to a version 0.2.0 node. */
+  /**
+   * Response counts by status class. Not reported by version 0.2.0, which a load balancer may still
+   * route to.
+   */
   readonly statuses?: Counts
 }
 

@@ -11,7 +11,7 @@ export function pluralize(count: number, singular: string, plural = `${singular}
   return `${formatCount(count)} ${count === 1 ? singular : plural}`
 }
 
-/** Formats a number with fewer decimals the larger it is: `0.25`, `3.4`, `120`. */
+/** Formats a number, using fewer decimals for larger values: `0.25`, `3.4`, `120`. */
 export function formatNumber(value: number): string {
   if (value === 0) return '0'
   if (value < 0.995) return value.toFixed(2)
@@ -53,8 +53,8 @@ const DURATION_UNITS = [
 ] as const
 
 /**
- * Formats a duration in its largest unit. Below 10 of that unit, the next smaller unit is added:
- * `1 h 20 min`.
+ * Formats a duration in the largest unit that fits. If that value is below 10, the next smaller
+ * unit is appended: `1 h 20 min`.
  */
 export function formatDuration(ms: number): string {
   const index = DURATION_UNITS.findIndex(([, size]) => ms >= size)

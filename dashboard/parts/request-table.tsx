@@ -53,17 +53,17 @@ interface RequestSummary {
 
 interface RequestLineProps {
   readonly request: RequestSummary
-  /** Must match the same prop of the enclosing RequestTable. */
+  /** Omits the Endpoint cell. Must match `hidesEndpoint` on the enclosing RequestTable. */
   readonly hidesEndpoint?: boolean
   /** The request path, including the query string. */
   readonly target: string
-  /** Shown below the request path. */
+  /** Extra content shown below the request path. */
   readonly notes: ComponentChildren
-  /** The cells for the table's `moreColumns`. */
+  /** The cells for the table's `extraColumns`. */
   readonly moreCells?: readonly JSX.Element[]
   readonly isOpen: boolean
   readonly onToggle: () => void
-  /** Shown below the row while it is expanded. */
+  /** The details shown below the row while it is expanded. */
   readonly children: ComponentChildren
 }
 

@@ -27,8 +27,8 @@ export function Select<Value extends string>(props: SelectProps<Value>): JSX.Ele
 }
 
 /**
- * Validates a query parameter against `options`, falling back to the default, since URLs can be
- * edited by hand.
+ * Returns a query parameter's value if it is one of `options`, and `defaultValue` otherwise. URLs
+ * can be edited by hand, so the value may be invalid.
  */
 export function parseOption<Value extends string>(
   options: Readonly<Record<Value, string>>,

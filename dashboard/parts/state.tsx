@@ -1,7 +1,10 @@
 import type { ComponentChildren, JSX } from 'preact'
 import type { ApiFailure } from '../api/api-client.ts'
 
-/** The status colours, which are the only use of colour. `good` and `idle` need no attention. */
+/**
+ * The colour of a status indicator. `good` and `idle` need no attention. The dashboard uses colour
+ * only for status.
+ */
 export type Tone = 'good' | 'warning' | 'bad' | 'idle'
 
 /** A status indicator: a coloured dot, always accompanied by text. */

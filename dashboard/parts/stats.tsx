@@ -9,7 +9,7 @@ export interface Stat {
   readonly href?: string
 }
 
-/** A row of key numbers. */
+/** Shows a row of summary statistics. */
 export function Stats({ stats }: { readonly stats: readonly Stat[] }): JSX.Element {
   return (
     <dl class="figures">

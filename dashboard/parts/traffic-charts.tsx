@@ -7,7 +7,7 @@ import { pluralize, formatCount, formatLatency, formatNumber, formatPercent } fr
 
 const POINT_INTERVAL_S = 10
 
-/** The charts span at least two minutes. */
+/** Minimum number of data points in a chart, which is two minutes. */
 const POINTS_MIN = 12
 
 interface TrafficProps {

@@ -1,8 +1,8 @@
-# A cluster of three nodes behind NGINX, with Prometheus and Grafana: see README.md.
+# A three-node cluster behind NGINX, with Prometheus and Grafana. See README.md.
 x-node: &node
   image: piko:latest
   restart: unless-stopped
-  # A node that is told to stop serves on for ten seconds and lets requests finish for a minute.
+  # On shutdown, a node keeps serving for 10 s, then gives in-flight requests up to 60 s to finish.
   stop_grace_period: 75s
   read_only: true
   cap_drop: [ALL]
@@ -45,7 +45,7 @@ services:
     volumes:
       - ./prometheus/prometheus.yml:/etc/prometheus/prometheus.yml:ro
       - ../../deploy/monitoring/alerts:/etc/prometheus/alerts:ro
-    # Agents run on the machine itself.
+    # Lets Prometheus scrape agents that run on the Docker host.
     extra_hosts: ['host.docker.internal:host-gateway']
     networks: [piko]
 
@@ -64,7 +64,7 @@ services:
 
 networks:
   piko:
-    # NGINX looks the nodes up when it starts: each keeps its address when it is started again.
+    # The nodes need static IP addresses, because NGINX resolves their names only at startup.
     ipam:
       config:
         - subnet: 172.31.77.0/24

@@ -7,7 +7,7 @@ const UPLOAD = Buffer.alloc(200_000, 'piko ')
 
 const MESSAGE_MS = 1_000
 
-/** A kind of request, and how often it is sent. */
+/** A request that the demo sends repeatedly, and the interval between sends. */
 interface Kind {
   readonly everyMs: number
   readonly path: string
@@ -22,7 +22,7 @@ const KINDS: readonly Kind[] = [
   { everyMs: 9_000, path: '/missing' },
 ]
 
-/** Clients that send a little traffic of several kinds, so that the dashboard has some to show. */
+/** Generates light, varied background traffic, so that the dashboard has data to show. */
 export class DemoTraffic {
   private readonly port: number
   private readonly endpointId: string
@@ -48,13 +48,17 @@ export class DemoTraffic {
   stop(): void {
     this.stopped = true
     for (const timer of this.timers) clearInterval(timer)
-    // The agents and nodes would wait for streams without an end.
+    // Close the long-lived streams, or the agents and nodes would wait for them during graceful
+    // shutdown.
     this.socket?.terminate()
     this.events?.destroy()
     this.agent.destroy()
   }
 
-  /** A node that the operator killed costs a request; the next one goes to another node. */
+  /**
+   * Sends a request and ignores errors. If the user kills a node, a request may fail, and the next
+   * one goes to another node.
+   */
   private send({ path, body }: Kind): void {
     const method = body === undefined ? 'GET' : 'POST'
     const headers = { 'x-piko-endpoint': this.endpointId, 'user-agent': 'demo-client' }
@@ -64,7 +68,7 @@ export class DemoTraffic {
     sent.end(body)
   }
 
-  /** Follows server-sent events, and connects again after their end. */
+  /** Subscribes to the server-sent event stream, and reconnects whenever it closes. */
   private readEvents(): void {
     const headers = { 'x-piko-endpoint': this.endpointId, accept: 'text/event-stream' }
     const sent = request({ host: HOST, port: this.port, path: '/events', headers, agent: false })
@@ -77,7 +81,7 @@ export class DemoTraffic {
     sent.end()
   }
 
-  /** Sends a message on a WebSocket, which is opened when there is none. */
+  /** Sends a message on the WebSocket, or opens a new WebSocket if none is connected. */
   private chat(): void {
     if (this.socket?.readyState === WebSocket.OPEN) return this.socket.send('hello')
     if (this.socket?.readyState === WebSocket.CONNECTING) return

@@ -14,7 +14,7 @@ import { PikoProcess } from '../../src/cli/test-cluster/piko-process.ts'
 import { PIKO } from './piko-program.ts'
 import { createSampleService } from './sample-service.ts'
 
-/** The demo's ports on this machine. */
+/** The local ports that the demo listens on. */
 export interface DemoPorts {
   readonly proxy: number
   readonly upstream: number
@@ -26,12 +26,12 @@ const PORTS = ['proxy', 'upstream', 'admin'] as const
 
 const RETRY_MS = 50
 
-/** The demo is not reachable from other machines. */
+/** Bind to loopback, so that the demo is not reachable from other machines. */
 const HOST = '127.0.0.1'
 
 const GRACE_PERIOD = '2s'
 
-/** Further endpoints of the same service, which this program registers with the SDK. */
+/** Additional listeners for the sample service, which the demo opens with the SDK. */
 const LISTENERS = [
   { endpointId: 'shop', name: 'shop-fra-1', region: 'eu-central' },
   { endpointId: 'shop', name: 'shop-iad-1', region: 'us-east' },
@@ -39,7 +39,10 @@ const LISTENERS = [
   { endpointId: 'warehouse', name: 'plant-7', region: 'on-site' },
 ] as const
 
-/** A service without a public port, two agents beside it, and a cluster that leads to it. */
+/**
+ * Runs a sample service, a Piko cluster, and two agents that expose the service through the
+ * cluster.
+ */
 export class Demo {
   private readonly options: DemoOptions
   private readonly print: (line: string) => void
@@ -56,11 +59,13 @@ export class Demo {
     this.service = createSampleService(options.endpointId)
   }
 
-  /** Starts the service, the cluster, then the agents. Rejects with the reason of a failure. */
+  /**
+   * Starts the service, then the cluster, then the agents. Rejects if any of them fails to start.
+   */
   async start(): Promise<DemoPorts> {
     const service = await this.startService()
     const ports = { ...(await this.startCluster()), service }
-    // The balancer sends the agents to different nodes.
+    // The load balancer connects each agent to a different node.
     await this.startAgent('agent-1', ports)
     await this.startAgent('agent-2', ports)
     const url = `http://${HOST}:${ports.upstream}`
@@ -71,7 +76,7 @@ export class Demo {
     return ports
   }
 
-  /** Begins to send a little traffic of several kinds. */
+  /** Starts generating background traffic for the dashboard. */
   startTraffic({ proxy }: DemoPorts): void {
     if (this.stopping) return
     const endpointIds = new Set([this.options.endpointId, 'shop', 'billing'])
@@ -87,23 +92,26 @@ export class Demo {
     return { status: response.statusCode ?? 0, body: await text(response) }
   }
 
-  /** Runs `piko` with these arguments and returns its output. */
+  /** Runs `piko` with the given arguments and returns its stdout. */
   async runPiko(...args: readonly string[]): Promise<string> {
     const { stdout } = await promisify(execFile)(process.execPath, [PIKO, ...args])
     return stdout
   }
 
-  /** Rejects when one of the processes ends by itself. */
+  /** Rejects when the cluster or an agent exits unexpectedly. Never resolves. */
   async watch(): Promise<never> {
     throw await Promise.race(this.processes.map(async ({ ended }) => ended))
   }
 
-  /** Stops printing the output of the processes. */
+  /** Stops printing the output of the child processes. */
   mute(): void {
     this.muted = true
   }
 
-  /** Stops the processes in the reverse order of their start. */
+  /**
+   * Stops the traffic, the SDK listeners, the child processes (in reverse start order) and the
+   * service.
+   */
   async stop(): Promise<void> {
     this.stopping = true
     for (const clients of this.traffic ?? []) clients.stop()
@@ -127,7 +135,7 @@ export class Demo {
       `--upstream.bind-addr=${HOST}:${upstreamPort}`,
       `--admin.bind-addr=${HOST}:${adminPort}`,
     ])
-    // The cluster prints its addresses when every node knows all others.
+    // The cluster prints its addresses once all nodes have discovered each other.
     const printed = PORTS.map(async (name) => {
       const address = new RegExp(`^  ${name} +http://.*:(\\d+)$`)
       const line = await cluster.waitForLine((candidate) => address.test(candidate.text))
@@ -148,8 +156,8 @@ export class Demo {
   }
 
   /**
-   * Resolves when as many requests in a row succeeded as there are nodes: each connection goes to
-   * the next node, and gossip needs a moment to announce the endpoint to all of them.
+   * Waits until every node can route to the endpoint, since gossip takes a moment to propagate it.
+   * Connections are balanced round-robin, so one consecutive success per node proves this.
    */
   private async untilEveryNodeServes(ports: DemoPorts): Promise<void> {
     for (let successes = 0; successes < this.options.nodes && !this.stopping;) {
@@ -160,7 +168,7 @@ export class Demo {
   }
 
   private spawn(name: string, args: readonly string[]): PikoProcess {
-    if (this.stopping) throw new Error('the demo is over')
+    if (this.stopping) throw new Error('the demo is shutting down')
     const started = new PikoProcess(name, [
       process.execPath,
       PIKO,
@@ -170,9 +178,9 @@ export class Demo {
     this.processes.push(started)
     this.print(`${name} | pid ${started.pid}: piko ${args.join(' ')}`)
     started.onLine((line) => {
-      // The traffic would push everything else away; the dashboard shows it.
+      // Hide request logs, which would drown out all other output. The dashboard shows the traffic.
       if (this.traffic !== undefined && isRequest(line)) return
-      // The lines of the cluster begin with the name of their node.
+      // Cluster output is already prefixed with the node name.
       const label = name === 'cluster' ? '' : `${name} | `
       if (!this.muted && line.text !== '') this.print(label + summarizeLogLine(line))
     })
@@ -180,7 +188,10 @@ export class Demo {
   }
 }
 
-/** Whether the line is about a request. Those of the cluster are text: `n1 | GET / 502 in 2ms`. */
+/**
+ * Returns whether a log line is an access log entry. The cluster prints these as plain text, such
+ * as `n1 | GET / 502 in 2ms`.
+ */
 function isRequest({ fields, text: written }: LogLine): boolean {
   return fields['request'] !== undefined || /^\w+ \| [A-Z]+ \S+ \d{3} in /.test(written)
 }

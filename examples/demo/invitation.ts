@@ -1,6 +1,9 @@
 import type { DemoPorts } from './demo.ts'
 
-/** curl commands that name the endpoint by `x-piko-endpoint` and by the host name. */
+/**
+ * Returns two curl commands: one selects the endpoint with the `x-piko-endpoint` header, the other
+ * by host name.
+ */
 export function curlLines(endpointId: string, { proxy }: DemoPorts): readonly [string, string] {
   const host = `${endpointId}.example.com:${proxy}`
   return [
@@ -9,32 +12,35 @@ export function curlLines(endpointId: string, { proxy }: DemoPorts): readonly [s
   ]
 }
 
-/** The flag of `piko status` for the admin port, where it is not the default. */
+/**
+ * Returns the `--server.url` flag for `piko status`, or no flag if the admin port is the default.
+ */
 export function serverFlag({ admin }: DemoPorts): readonly string[] {
   return admin === 8002 ? [] : ['--server.url', `http://localhost:${admin}`]
 }
 
-/** Commands to try while the demo runs. */
+/** Formats the instructions that the demo prints after startup, with commands to try. */
 export function invitation(endpointId: string, ports: DemoPorts): string {
   const flags = serverFlag(ports).map((word) => ` ${word}`)
   return [
-    'The request above took this way:',
-    `  client -> balancer :${ports.proxy} -> a node -> maybe another node -> tunnel` +
-      ` -> an agent -> service :${ports.service}`,
+    'The request above took this path:',
+    `  client -> load balancer :${ports.proxy} -> node (-> another node) -> tunnel` +
+      ` -> agent -> service :${ports.service}`,
     '',
-    'Send more requests; each connection goes to the next node:',
+    'Send more requests (connections are balanced round-robin across the nodes):',
     ...curlLines(endpointId, ports).map((line) => `  ${line}`),
     '',
-    'Look at the cluster, through which a little traffic runs:',
+    'Inspect the cluster (the demo generates some background traffic):',
     `  http://localhost:${ports.admin}/ui/`,
     `  bin/piko status cluster nodes${flags.join('')}`,
     `  bin/piko status upstream endpoints --forward n1${flags.join('')}`,
     `  http://localhost:${ports.admin}/metrics`,
     '',
-    'Ask for the path /broken a few times: the dashboard shows the 500s of the service.',
-    'Kill a node by its pid above (kill -9) and send more requests: the other nodes serve them.',
+    "Request /broken a few times to see the service's 500 responses in the dashboard.",
+    'Kill a node (kill -9 with its pid from above) and send more requests: the other nodes ' +
+      'take over.',
     '',
-    'Ctrl-C ends the demo. The logs of the cluster and the agents follow, without their requests.',
+    'Ctrl-C ends the demo. Cluster and agent logs follow (access logs are hidden).',
     '',
   ].join('\n')
 }

@@ -21,7 +21,7 @@ async function main(argv: readonly string[]): Promise<number> {
     return 2
   }
   if (!existsSync(PIKO)) {
-    console.error('demo: Piko is not built yet; run make demo, or make piko first')
+    console.error('demo: Piko is not built yet; run "make piko" first, or use "make demo"')
     return 1
   }
   return run(options)
@@ -45,7 +45,7 @@ async function run(options: DemoOptions): Promise<number> {
   }
 }
 
-/** Runs the demo. Never resolves; rejects when a process cannot start or ends by itself. */
+/** Runs the demo. Never resolves. Rejects if a process fails to start or exits unexpectedly. */
 async function show(demo: Demo, options: DemoOptions): Promise<never> {
   const ports = await demo.start()
   const { body } = await demo.sendRequest(ports)
@@ -57,7 +57,10 @@ async function show(demo: Demo, options: DemoOptions): Promise<never> {
   return demo.watch()
 }
 
-/** Resolves at the first signal. npm repeats a Ctrl-C, so later signals are ignored. */
+/**
+ * Resolves on the first termination signal. Later signals are ignored, because npm forwards Ctrl-C,
+ * which delivers SIGINT twice.
+ */
 async function stopSignal(): Promise<void> {
   return new Promise((resolve) => {
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
@@ -66,7 +69,7 @@ async function stopSignal(): Promise<void> {
   })
 }
 
-// A pager may close the output first; without a handler that would end this process and leave the
-// others running.
+// Ignore stdout errors, such as EPIPE when a pager exits. An unhandled error would crash this
+// process and leave its child processes running.
 process.stdout.on('error', () => {})
 process.exit(await main(process.argv.slice(2)))

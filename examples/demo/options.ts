@@ -13,16 +13,16 @@ export interface DemoOptions {
 export const USAGE = `Usage: npm run demo -- [flags]
 
   --endpoint <id>          Endpoint to register. (default my-demo)
-  --nodes <count>          How many nodes to start. (default 3)
-  --proxy-port <port>      Port of the balancer for clients. (default 8000)
-  --upstream-port <port>   Port of the balancer for agents. (default 8001)
-  --admin-port <port>      Port of the balancer for operators. (default 8002)
-  --service-port <port>    Port of the sample service. (default: any free port)
+  --nodes <count>          Number of nodes to start. (default 3)
+  --proxy-port <port>      Load balancer port for client requests. (default 8000)
+  --upstream-port <port>   Load balancer port for agent connections. (default 8001)
+  --admin-port <port>      Load balancer port for the admin API. (default 8002)
+  --service-port <port>    Port that the sample service listens on. (default: any free port)
 
 Port 0 selects any free port.
 `
 
-/** Reads the flags; returns an error message when one is invalid. */
+/** Parses the command-line flags. Returns an error message if a flag is invalid. */
 export function readOptions(argv: readonly string[]): DemoOptions | string {
   try {
     const { values } = parseArgs({
@@ -51,13 +51,13 @@ export function readOptions(argv: readonly string[]): DemoOptions | string {
 
 function countOf(text: string): number {
   if (!/^[1-9]\d?$/.test(text) || Number(text) > 64)
-    throw new RangeError(`--nodes: ${text} is not a number from 1 to 64`)
+    throw new RangeError(`--nodes must be an integer from 1 to 64, but got "${text}"`)
   return Number(text)
 }
 
 function portOf(name: string, text: string): number {
   if (!/^\d{1,5}$/.test(text) || Number(text) > 65_535) {
-    throw new RangeError(`--${name}-port: ${text} is not a port`)
+    throw new RangeError(`--${name}-port must be an integer from 0 to 65535, but got "${text}"`)
   }
   return Number(text)
 }

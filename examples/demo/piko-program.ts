@@ -1,4 +1,4 @@
 import { fileURLToPath } from 'node:url'
 
-/** The program that `bin/piko` links to. */
+/** The path of the Piko bundle, which `bin/piko` is a symlink to. */
 export const PIKO = fileURLToPath(new URL('../../build/piko.cjs', import.meta.url))

@@ -2,34 +2,36 @@ import { createServer } from 'node:http'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { WebSocketServer } from 'ws'
 
-/** Fields that Piko adds or uses for routing. */
+/** The request headers echoed in the response: those that Piko adds or uses for routing. */
 const SHOWN = ['host', 'x-piko-endpoint', 'x-forwarded-for', 'x-forwarded-proto']
 
 const EVENT_MS = 1_000
 
-/** The longest time that a report takes. */
+/** The maximum random delay before `/reports` responds. */
 const REPORT_MS = 900
 
-/** Paths that do not respond at once with the head that they received. */
+/**
+ * Handlers for the special paths. Every other path echoes the request line and selected headers.
+ */
 const PATHS: Readonly<Record<string, (response: ServerResponse) => void>> = {
   '/events': sendEvents,
   '/reports': (response) => {
-    const timer = setTimeout(() => response.end('the report\n'), Math.random() * REPORT_MS)
+    const timer = setTimeout(() => response.end('sample report\n'), Math.random() * REPORT_MS)
     response.on('close', () => clearTimeout(timer))
   },
   '/missing': (response) => {
     response.statusCode = 404
-    response.end('no such page\n')
+    response.end('page not found\n')
   },
   '/broken': (response) => {
     response.statusCode = 500
-    response.end('the database is gone\n')
+    response.end('database unavailable\n')
   },
 }
 
 /**
- * A service that responds to every request with the head that it received. Some paths are slow,
- * broken or endless, and a WebSocket gets its messages back.
+ * Creates the demo's HTTP service, which echoes the request line and selected headers. A few paths
+ * simulate slow, failing or streaming responses. WebSocket messages are echoed back.
  */
 export function createSampleService(endpointId: string): Server {
   const server = createServer((request, response) => {

@@ -1,4 +1,4 @@
-// An MCP server with sessions, on SDK 1.x. Its agents need `--affinity mcp`.
+// A stateful MCP server built on MCP SDK 1.x. Run its agents with `--affinity mcp`.
 import { randomUUID } from 'node:crypto'
 import { createServer } from 'node:http'
 import { McpServer } from '@modelcontextprotocol/sdk/server/mcp.js'

@@ -1,11 +1,11 @@
-// An Express app, served through Piko in one line.
+// Serves an Express app through Piko.
 import { createServer } from 'node:http'
 import express from 'express'
 import { listen } from 'piko'
 
 const app = express()
 app.get('/hello/:name', (request, response) => {
-  // As text: Express would send the caller's words as HTML.
+  // Respond with plain text. By default, Express would send this user input as HTML.
   response.type('text').send(`hello ${request.params.name}\n`)
 })
 

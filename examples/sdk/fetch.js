@@ -1,4 +1,4 @@
-// fetch through Piko: the host name of the URL is the endpoint.
+// Sends a fetch request through Piko. The URL's host name is the endpoint ID.
 import { endpointConnector } from 'piko'
 import { Agent, fetch } from 'undici'
 

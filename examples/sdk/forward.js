@@ -1,4 +1,4 @@
-// A service that has a port already, registered in one call.
+// Exposes a service that already listens on a local port.
 import { forward } from 'piko'
 
 const port = Number(process.env.PORT ?? 3000)

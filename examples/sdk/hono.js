@@ -1,4 +1,4 @@
-// A Hono app, or any other handler from Request to Response.
+// Serves a Hono app through Piko. Any handler that takes a Request and returns a Response works.
 import { Hono } from 'hono'
 import { serve } from 'piko'
 

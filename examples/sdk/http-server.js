@@ -1,4 +1,4 @@
-// An HTTP server without a port: its requests arrive through Piko.
+// An HTTP server that receives its requests through Piko instead of listening on a port.
 import { createServer } from 'node:http'
 import { listen } from 'piko'
 

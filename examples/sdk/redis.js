@@ -1,4 +1,4 @@
-// The redis client opens its own sockets, so it gets a local port that leads to the endpoint.
+// The Redis client opens its own sockets, so it connects to a local port forwarded to the endpoint.
 import { forwardPort } from 'piko'
 import { createClient } from 'redis'
 

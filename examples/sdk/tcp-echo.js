@@ -1,4 +1,4 @@
-// A TCP service without a port: each connection receives the bytes that it sends.
+// A TCP echo server that receives its connections through Piko instead of listening on a port.
 import { pipeline } from 'node:stream/promises'
 import { listen } from 'piko'
 

@@ -23,7 +23,9 @@ export const CHARTS: readonly Chart[] = [
 
 type Json = Readonly<Record<string, unknown>>
 
-/** Matches values whose keys are defined by Kubernetes, for which the schema allows any key. */
+/**
+ * Matches chart values whose keys are defined by Kubernetes. The schema allows any key in these.
+ */
 const FREE_FORM_VALUES =
   /(resources|Probe|annotations|Annotations|labels|Labels|nodeSelector|affinity)$/
 
@@ -50,7 +52,7 @@ export function generateChartFiles(): ReadonlyMap<string, string> {
 /** Builds a strict values schema, so that a misspelt value fails when the chart is rendered. */
 function buildValuesSchema({ config }: Chart, values: Json): string {
   const { $schema: _, ...settings } = jsonSchema(config, '')
-  // The chart itself provides some of the required settings.
+  // Don't require any settings in `config`, because the chart itself provides some of them.
   delete (settings as { required?: unknown }).required
   const schema = inferSchema('', values) as { properties: Record<string, unknown> }
   const properties = {

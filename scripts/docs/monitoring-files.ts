@@ -7,7 +7,10 @@ const MONITORING_DIR = 'deploy/monitoring'
 
 export const DASHBOARDS = { overview, nodes, agents } as const
 
-/** The dashboards that each chart ships. They are copied, as Helm reads only files in the chart. */
+/**
+ * The dashboards that each chart ships. They are copied into the chart, because Helm cannot read
+ * files outside it.
+ */
 const CHARTS = {
   piko: ['overview', 'nodes'],
   'piko-agent': ['agents'],

@@ -12,7 +12,7 @@ import { startSampleFleet } from './sample-fleet.ts'
 //
 // Requires Chromium and the Inter font (apt-get install chromium fonts-inter).
 
-/** How long to generate traffic first, so that the charts have data. */
+/** How long to generate traffic before taking screenshots, so that the charts have data. */
 const TRAFFIC_MS = 240_000
 
 const VIEWPORT = { width: 1_280, height: 800 }

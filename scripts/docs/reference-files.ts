@@ -20,7 +20,7 @@ interface Page {
   readonly title: string
   readonly intro: string
   readonly root: Section
-  /** Whether the command reads a config file, and so gets a JSON Schema for editors. */
+  /** Whether the command reads a config file. If so, a JSON Schema is generated for editors. */
   readonly hasSchema: boolean
 }
 

@@ -34,7 +34,10 @@ function renderSection(
   ]
 }
 
-/** Renders a subsection for each list of sections, with a table of the settings of one item. */
+/**
+ * Renders a subsection for each setting that is a list of objects, with a table of an item's
+ * settings.
+ */
 function renderItemSections(leaves: readonly Leaf[]): string[] {
   return leaves.flatMap(({ path, setting }) => {
     if (setting.node !== 'items') return []

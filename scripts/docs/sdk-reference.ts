@@ -49,7 +49,7 @@ function findDeclaration(name: string, file: URL): { comment: string; code: stri
   throw new Error(`${name} is not declared in ${file.pathname}`)
 }
 
-/** Converts a doc comment to Markdown. Indented lines are code blocks in both. */
+/** Converts a doc comment to Markdown. Indented lines are kept and become code blocks. */
 function toMarkdown(comment: string): string {
   return comment
     .split('\n')
@@ -58,7 +58,10 @@ function toMarkdown(comment: string): string {
     .trim()
 }
 
-/** Removes internal members: private ones, and constructors that only `listen` calls. */
+/**
+ * Removes internal members from a declaration: private members, and constructors that only `listen`
+ * calls.
+ */
 function stripPrivateMembers(code: string): string {
   return code
     .replaceAll(

@@ -6,9 +6,9 @@ const BOOLEAN_WORDS = ['true', 'yes', 'on', '1', 't', 'false', 'no', 'off', '0',
 const SCALARS = ['string', 'number', 'boolean']
 
 /**
- * Widens a settings schema to every form that a config file accepts, where each value is parsed
- * from a string: quoted numbers, `yes`, any letter case, lists as `a,b`, null for the default, and
- * `${VARIABLE}`.
+ * Widens a settings schema to accept every form that is valid in a config file. Values are parsed
+ * from strings, so the file may use quoted numbers, `yes` for true, any letter case,
+ * comma-separated lists, null for the default, and `${VARIABLE}`.
  */
 export function widenSchema(schema: JsonSchema): JsonSchema {
   const { anyOf, properties, items, type } = schema as {

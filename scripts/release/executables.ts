@@ -79,7 +79,8 @@ async function pack(
   copyFileSync(getNodeBinary(target), executable)
   chmodSync(executable, 0o755)
   if (os === 'linux') run(getStripCommand(arch), [executable])
-  // As Node's SEA docs describe: remove the signature, inject, and then sign on a Mac.
+  // Remove the code signature before injecting, as Node's SEA docs require. The executable must be
+  // signed again on a Mac.
   if (os === 'darwin') writeFileSync(executable, removeSignature(readFileSync(executable)))
   await inject(executable, blob, os)
   for (const file of EXTRA_FILES) copyFileSync(file, join(directory, file))

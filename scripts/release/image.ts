@@ -122,7 +122,8 @@ function buildRootfs(root: string, arch: Architecture): void {
     `root:x:0:0:root:/:/none\npiko:x:${UID}:${UID}:piko:/:/none\n`,
   )
   writeFileSync(join(root, 'etc/group'), `root:x:0:\npiko:x:${UID}:\n`)
-  // The state_dir. A new volume inherits this mode, so the node can write to it with any UID.
+  // Create the state directory. A new volume inherits its mode, so the node can write to it with
+  // any UID.
   mkdirSync(join(root, 'var/lib/piko'))
   chmodSync(join(root, 'var/lib/piko'), 0o1777)
 }
@@ -170,7 +171,7 @@ function installProgram(root: string, arch: Architecture, bundle: string): void 
   run(getStripCommand(arch), [node])
   copyIntoRootfs(root, 'usr/bin/piko', bundle)
   const program = join(root, 'usr/bin/piko')
-  // The image has no /usr/bin/env.
+  // Rewrite the shebang, because the image has no /usr/bin/env.
   writeFileSync(program, readFileSync(bundle, 'utf8').replace(/^#!.*/, '#!/usr/bin/node'))
   chmodSync(program, 0o755)
   symlinkSync('piko', join(root, 'usr/bin/pico'))

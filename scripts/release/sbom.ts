@@ -123,7 +123,7 @@ export function renderSpdx({ version, created, components }: SbomContents): stri
   return `${JSON.stringify(document, null, 2)}\n`
 }
 
-/** Derives a UUID from the contents, so that rebuilding a release gives the same one. */
+/** Derives a deterministic UUID from `text`, so that rebuilding a release gives the same UUID. */
 function deriveUuid(text: string): string {
   const hash = sha256(text)
   const parts = [hash.slice(0, 8), hash.slice(8, 12), `5${hash.slice(13, 16)}`]

@@ -35,7 +35,7 @@ test("mergeAgentDocuments: merges a listener's nodes across processes and sorts 
   expect(merged.requests.map(({ time }) => time.slice(18, 19))).toEqual(['3', '2', '1'])
 })
 
-test('mergeAgentDocuments: caps the merged requests at the history size of one process', () => {
+test('mergeAgentDocuments: the merged request history is capped at the per-process history size', () => {
   const times = Array.from({ length: 80 }, () => '2026-01-01T00:00:00Z')
   expect(mergeAgentDocuments([agentOf({}, times), agentOf({}, times)]).requests).toHaveLength(100)
 })

@@ -20,7 +20,10 @@ export interface AgentGroupOptions {
   readonly logger: Logger
 }
 
-/** A worker process. Workers make no calls to the primary, hence the empty second type. */
+/**
+ * Handle to a worker process. The second type argument is empty because workers make no calls to
+ * the primary.
+ */
 type AgentWorkerProcess = WorkerProcess<AgentWorkerMethods, object>
 
 /** How long a worker may take to exit after the grace period. */
@@ -112,7 +115,7 @@ export class AgentGroup implements Reloadable<AgentConfig> {
       .request('begin', { settings: this.serializeConfig(), index })
       .catch((error: unknown) => {
         if (!this.isShuttingDown) {
-          this.logger.error('worker cannot begin', { worker: index, reason: describeError(error) })
+          this.logger.error('worker failed to start', { worker: index, reason: describeError(error) })
         }
         worker.kill()
       })

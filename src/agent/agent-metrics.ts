@@ -12,7 +12,8 @@ export class AgentMetrics {
     this.listeners = listeners
     metrics.gauge(
       'piko_agent_listeners_on_one_node',
-      'Listeners whose tunnels all go to the same node even though other nodes exist.',
+      'Number of listeners whose tunnels are all connected to one node, although the cluster ' +
+        'has more nodes.',
       () => listeners().filter(({ listener }) => listener.tunnels.isOnOneNode).length,
       'max',
     )
@@ -35,13 +36,13 @@ export class AgentMetrics {
     )
     metrics.gauge(
       'piko_agent_node_rtt_seconds',
-      'Round-trip time to each node: the minimum over the recent pings of its tunnels.',
+      'Minimum round-trip time to each node, measured by recent tunnel pings.',
       () => this.collectRtts(),
       'min',
     )
   }
 
-  /** Returns an endpoint's reconnect counter, which is exported from then on. */
+  /** Returns an endpoint's reconnect counter, creating the time series on first use. */
   getReconnectCounter(endpointId: string): Counter {
     return this.reconnects.with(endpointId)
   }

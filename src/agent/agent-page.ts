@@ -195,7 +195,7 @@ function toOutgoingHeaders(rawHeaders: Readonly<RawHeaders>): OutgoingHttpHeader
   const headers: OutgoingHttpHeaders = {}
   for (let i = 0; i < rawHeaders.length; i += 2) {
     const name = (rawHeaders[i] as string).toLowerCase()
-    // Node rejects an array for some headers, even if it has only one element.
+    // Node.js rejects an array value for some headers, even a single-element array.
     const values = headerValues(rawHeaders, name)
     headers[name] = values.length === 1 ? values[0] : values
   }

@@ -36,7 +36,7 @@ test('formatAgentSummary: lists several endpoints and nodes in one block', () =>
     listener('Vault', { protocol: 'tls', addr: '8200' }),
   ]
   expect(formatAgentSummary(listeners, 'https://piko.example.com:8001')).toBe(`
-Connected to the nodes n1, n2.
+Connected to nodes n1, n2.
 
   orders → localhost:3000
     https://orders.piko.example.com
@@ -45,7 +45,7 @@ Connected to the nodes n1, n2.
   my-redis → localhost:6379   (not connected yet)
     piko forward tcp <port> my-redis
   Vault → localhost:8200
-    TLS connections to the proxy port for vault.<domain of the nodes>
+    TLS connections to the proxy port for vault.<cluster domain>
 
 `)
 })

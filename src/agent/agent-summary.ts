@@ -10,10 +10,13 @@ export interface SummaryListener {
   readonly publicUrl: string | undefined
 }
 
-/** Maximum number of listeners to list. The rest are only counted. */
+/** Maximum number of listeners shown in the summary. Any others appear only as a count. */
 const SHOWN_MAX = 20
 
-/** Agents know only the upstream port. If it is the default, assume the proxy port is too. */
+/**
+ * Default ports. The agent knows only the upstream port. If that port is the default, the summary
+ * assumes that the proxy port is the default too.
+ */
 const UPSTREAM_PORT = '8001'
 const PROXY_PORT = '8000'
 
@@ -51,7 +54,7 @@ function formatConnectionStatus(
   if (!listeners.some(({ isConnected }) => isConnected)) return 'Not connected yet'
   // The Go Piko does not report node IDs.
   if (nodes.length === 0) return 'Connected'
-  return `Connected to ${nodes.length === 1 ? 'node' : 'the nodes'} ${nodes.join(', ')}`
+  return `Connected to ${nodes.length === 1 ? 'node' : 'nodes'} ${nodes.join(', ')}`
 }
 
 function formatListenerLines(listener: SummaryListener, connectUrl: string): string[] {
@@ -80,7 +83,7 @@ export function formatAccessHint(
     return `piko forward tcp <port> ${shellQuote(endpointId)} --target <host:port>`
   }
   if (protocol === 'tls') {
-    const host = hosts[0] ?? `${endpointId.toLowerCase()}.<domain of the nodes>`
+    const host = hosts[0] ?? `${endpointId.toLowerCase()}.<cluster domain>`
     return `TLS connections to the proxy port for ${host}`
   }
   if (publicUrl !== undefined) {

@@ -43,8 +43,8 @@ export class AgentTracing implements AgentCollector {
 }
 
 /**
- * Nodes make the sampling decision for their requests. No other sender is known, so none is
- * trusted.
+ * Builds the sampler options. No client is trusted to force sampling: the node makes the sampling
+ * decision for the requests that it forwards.
  */
 function toSamplerOptions(config: TracingConfig): SamplerOptions {
   return { sampleRate: resolveSampleRate(config), trusted: [] }

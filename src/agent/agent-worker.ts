@@ -54,7 +54,7 @@ export class AgentWorker {
     })
   }
 
-  /** Called when the primary process is gone. An agent worker has nothing to clean up. */
+  /** No-op: an agent worker has no socket directory. Called when the primary process has exited. */
   removeSocketDir(): void {}
 
   /** Resolves once the log has been flushed. */
@@ -63,7 +63,7 @@ export class AgentWorker {
   }
 
   private get agent(): Agent {
-    assert(this.running !== undefined, 'the worker has started')
+    assert(this.running !== undefined, 'the worker must already be started')
     return this.running.agent
   }
 }

@@ -63,7 +63,7 @@ export class AgentRefusedError extends CodedError<'refused'> {
 export interface AgentOptions {
   /** Index of this process among the agent's processes. 0 is the primary, which binds the port. */
   readonly workerIndex?: number
-  /** The agent's worker processes, which the status page queries. */
+  /** Access to the worker processes. The status page uses it to collect their state. */
   readonly workers?: AgentWorkers
 }
 
@@ -81,7 +81,7 @@ export class Agent implements Reloadable<AgentConfig> {
   readonly metrics = new Metrics().withProcessMetrics()
   private readonly requests = new RequestMetrics(this.metrics, 'piko_agent', ['endpoint'])
   private readonly connections = new ConnectionMetrics(this.metrics, 'piko_agent', ['endpoint'])
-  /** Recent requests. Undefined if the status page, their only reader, is disabled. */
+  /** Recent requests, recorded for the status page. Undefined if the status page is disabled. */
   private readonly history: RequestHistory | undefined
   /** The status page on the metrics port. Undefined if disabled. */
   readonly page: AgentPage | undefined
@@ -89,7 +89,7 @@ export class Agent implements Reloadable<AgentConfig> {
   private readonly metricsServer: LocalServer
   /** TLS settings for the connection to Piko. */
   private readonly tls: ClientTlsFiles
-  /** Undefined unless the agent gets its tokens through enrollment. */
+  /** Obtains tokens through enrollment. Undefined if the agent uses a static token. */
   private readonly enrolled: EnrolledAgent | undefined
   private readonly stopped = new AbortController()
   private readonly tracing: AgentTracing | undefined
@@ -158,7 +158,8 @@ export class Agent implements Reloadable<AgentConfig> {
    */
   async summary(): Promise<string> {
     await Promise.race([this.listeners.settled(), wait(SUMMARY_WAIT_MAX_MS, undefined, UNREF)])
-    // Only each listener's first tunnel is open so far. Wait for the rest, to list their nodes too.
+    // At this point each listener has opened only its first tunnel. Wait for the additional tunnels
+    // so that the summary lists their nodes too.
     await wait(EXTRA_TUNNELS_WAIT_MS, undefined, UNREF)
     return formatAgentSummary(this.listeners.summary, this.config.connect.url)
   }
@@ -174,7 +175,7 @@ export class Agent implements Reloadable<AgentConfig> {
 
   /** Shuts down gracefully. Requests still in flight after the grace period are aborted. */
   async shutdown(): Promise<void> {
-    this.logLifecycle('agent leaving')
+    this.logLifecycle('agent shutting down')
     this.isShuttingDown = true
     const { gracePeriodMs } = this.config
     const graceTimer = setTimeout(() => this.cut(), gracePeriodMs)
@@ -214,12 +215,13 @@ export class Agent implements Reloadable<AgentConfig> {
   private createListener(config: ListenerConfig, handler: AgentListenerHandler): AgentListener {
     if (config.protocol === 'network') {
       const options = this.connectionOptions(config, handler, ['dials-targets', 'network-services'])
-      // Require node support. An older node would let the client's first bytes choose the target.
+      // Connect only to nodes that support the `targets` feature. An older node sends no target
+      // header, so the client's first bytes could choose the target.
       const tunnel = { ...options.tunnel, requiredFeature: 'targets' } as const
       return new NetworkListener({ ...options, tunnel }, config, this.resolvers)
     }
     const service = parseServiceAddress(config.addr)
-    assert(service !== undefined, 'the configured address was validated')
+    assert(service !== undefined, 'the service address must already be validated')
     return config.protocol === 'http'
       ? this.createHttpListener(config, service, handler)
       : this.createTcpListener(config, service, handler)

@@ -27,7 +27,7 @@ export interface ConnectionListenerOptions {
   readonly refused: () => void
 }
 
-/** The destination of one connection, and how to report its failure. */
+/** The destination of a proxied connection, and the callback that reports a connect failure. */
 interface ConnectionRoute extends Omit<TcpConnectionOptions, 'timeoutMs' | 'closed'> {
   readonly unreachable: (reason: string) => void
   /** Extra fields to add to every log line about the connection. */
@@ -55,7 +55,10 @@ export abstract class ConnectionListener implements TunnelGroupHandler {
     this.tunnels.start()
   }
 
-  /** Stops accepting connections. Resolves once every connection with a live client has closed. */
+  /**
+   * Stops accepting connections. Resolves once all connections have closed, without waiting for
+   * those that the client has abandoned.
+   */
   async drain(): Promise<void> {
     this.connections.start()
     const drained = this.tunnels.drain()

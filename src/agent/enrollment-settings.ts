@@ -43,17 +43,20 @@ export function* validateEnrollment({
     if (!joinKey.isSet && joinKeyFile === '') return
     yield {
       at: 'connect',
-      text: 'connect.join_key requires state_dir, where the private key is stored',
+      text: "connect.join_key requires state_dir, the directory that stores the agent's private key",
     }
   } else if (token?.isSet === true) {
     const hint = 'remove either connect.token (PIKO_TOKEN) or state_dir'
     yield { at: 'connect', text: `an enrolled agent obtains its own tokens: ${hint}` }
   } else if (name !== '' && !isAgentName(name)) {
-    yield { at: 'connect', text: `connect.name of an enrolled agent must have ${AGENT_NAME_RULE}` }
+    yield { at: 'connect', text: `connect.name must have ${AGENT_NAME_RULE} when the agent uses enrollment` }
   }
 }
 
-/** For `piko config check`: the join key file may be missing only if the agent has enrolled. */
+/**
+ * Reports a missing join key file, unless the agent has already enrolled. Used by
+ * `piko config check`.
+ */
 export function* checkJoinKeyFile({ stateDir, connect }: EnrollmentSettings): Iterable<Diagnostic> {
   if (connect.joinKeyFile === '' || connect.joinKey.isSet || hasIdentityKey(stateDir)) return
   const text = 'connect.join_key_file contains no join key, and the agent has not enrolled yet'

@@ -48,7 +48,7 @@ export interface HttpListenerOptions {
   readonly service: ServiceAddress
   /** TLS settings, used if the service uses TLS. */
   readonly serviceTls: () => ClientTls
-  /** Timeout for the service to start its response. */
+  /** Timeout for receiving the service's response headers. */
   readonly timeoutMs: number
   readonly rewrite: HeadRewriteSettings
   /** Health check path. Empty disables the health check. */
@@ -134,7 +134,10 @@ export class HttpListener implements TunnelGroupHandler {
     this.tunnels.start()
   }
 
-  /** Stops accepting requests. Resolves once every in-flight request with a live client is done. */
+  /**
+   * Stops accepting requests. Resolves once all in-flight requests have finished, without waiting
+   * for upgraded connections that the client has abandoned.
+   */
   async drain(): Promise<void> {
     this.upgraded.start()
     const drained = this.tunnels.drain()
@@ -290,7 +293,9 @@ export class HttpListener implements TunnelGroupHandler {
   }
 }
 
-/** Creates a listener's HTTP health check, which connects to the service just as requests do. */
+/**
+ * Creates a listener's HTTP health check. It uses the same connection settings as proxied requests.
+ */
 function createHealthCheck(
   { service, serviceTls, http2, healthPath, tunnel }: HttpListenerOptions,
   rewrite: HeadRewrite | undefined,

@@ -100,7 +100,7 @@ test('ListenerSet: starts both of two listeners with identical configurations', 
   expect(new Set(ids.get('a@1')).size).toBe(2)
 })
 
-test('ListenerSet: calls allRefused only once the last listener has been rejected', () => {
+test('ListenerSet: calls allRefused only after the server has rejected every listener', () => {
   const { set, events, handlers } = listenerSet()
   set.configure([listener('a', '1'), listener('b', '2')])
   handlers.get('a@1')?.refused()

@@ -34,7 +34,7 @@ export interface ActiveListener {
 
 /** Provides a listener's ID, and is notified when the server accepts or rejects the listener. */
 export interface AgentListenerHandler {
-  /** The ID that nodes know the listener by. */
+  /** The ID that identifies this listener to the nodes. */
   readonly listenerId: string
   connected(): void
   /** Called when the server permanently rejects the listener. */
@@ -66,8 +66,8 @@ interface ListenerEntry {
  * first so that the endpoint is never without a listener. If the service address is unchanged, the
  * replacement inherits the listener ID, which preserves session affinity.
  *
- * Network allowlist changes never wait for the cluster: they apply to every running listener
- * immediately.
+ * Network allowlist changes apply to every running listener immediately, without waiting for a
+ * replacement to connect.
  */
 export class ListenerSet {
   private readonly options: ListenerSetOptions
@@ -147,8 +147,8 @@ export class ListenerSet {
   }
 
   /**
-   * Applies the allowlists. A draining listener gets its endpoint's current allowlist, which may be
-   * empty.
+   * Applies the configured allowlists to all network listeners. A draining listener gets its
+   * endpoint's current allowlist, or an empty one if the endpoint was removed.
    */
   private applyAllowlists(networks: readonly TcpListenerConfig[]): void {
     for (const { config, listener } of this.entries) {
@@ -156,7 +156,7 @@ export class ListenerSet {
       listener.setAllowlist?.(config)
       if (config.allow.length > 0) continue
       const logFields = { 'endpoint-id': config.endpointId }
-      this.options.logger.warn('the allow-list is empty: the network permits no target', logFields)
+      this.options.logger.warn('the allowlist is empty, so all targets are denied', logFields)
     }
     for (const [listener, endpointId] of this.draining) {
       const lists = networks.filter((config) => config.endpointId === endpointId)
@@ -194,7 +194,7 @@ export class ListenerSet {
     const { endpointId } = config
     this.draining.set(listener, endpointId)
     await Promise.all(successors.map(async ({ settled }) => settled))
-    logger.info('listener leaving', { 'endpoint-id': endpointId })
+    logger.info('listener draining', { 'endpoint-id': endpointId })
     const graceTimer = setTimeout(() => listener.close(), graceMs())
     await listener.drain()
     clearTimeout(graceTimer)
@@ -204,8 +204,8 @@ export class ListenerSet {
 }
 
 /**
- * Groups entries by key, preserving order. A reload may compare thousands of listeners and blocks
- * the tunnels while it does, so it needs an index.
+ * Groups entries by key, preserving order. A reload may compare thousands of listeners while it
+ * blocks the event loop, so a linear search would be too slow.
  */
 function groupBy(
   entries: readonly ListenerEntry[],

@@ -40,16 +40,16 @@ const httpClientSection = section({
   maxConnAgeMs: duration({
     default: '5m',
     help:
-      'Maximum age of a connection to the service before it is replaced, reduced by up to ' +
-      '20% of random jitter. New connections resolve the service’s host name again. 0 means ' +
-      'no limit.',
+      'Maximum age of a connection to the service, minus a random jitter of up to 20%. Older ' +
+        'connections are replaced, which resolves the service’s host name again. 0 means no ' +
+        'limit.',
   }),
   reuseConnections: choice(['all', 'idempotent', 'none'], {
     default: 'all',
     help:
-      'Which requests may reuse a connection. idempotent: a POST opens a new connection, for ' +
-      'services that close idle connections without warning. none: every request opens a new ' +
-      'connection.',
+      'Which requests may reuse a pooled connection. idempotent: non-idempotent requests ' +
+        'such as POST open a new connection. Use it for services that close idle connections ' +
+        'without warning. none: every request opens a new connection.',
   }),
   http2: choice(['auto', 'on', 'off'], {
     default: 'auto',
@@ -73,7 +73,7 @@ const hostsSetting = list({
     'Custom domains for the endpoint: app.customer.com, or *.customer.com for all direct ' +
     'subdomains. The token must allow them (piko.hosts).',
   check: (hosts) =>
-    hosts.length > CLAIMED_HOSTS_MAX ? `more than ${CLAIMED_HOSTS_MAX} hosts` : undefined,
+    hosts.length > CLAIMED_HOSTS_MAX ? `at most ${CLAIMED_HOSTS_MAX} hosts are allowed` : undefined,
 })
 
 const affinitySetting = text({
@@ -81,17 +81,17 @@ const affinitySetting = text({
   default: 'none',
   allowed: AFFINITY_MODES,
   help:
-    'Session affinity when several agents serve the endpoint: requests from the same client, ' +
-    'with the same header value, or in the same session stay with this agent. A ' +
-    'proxy.affinity rule on the nodes overrides this.',
-  check: (mode) => (parseAffinityMode(mode) === undefined ? 'unsupported affinity' : undefined),
+    'Session affinity, for an endpoint that several agents serve. Requests with the same ' +
+      'client IP, header value or session are routed to the same agent. A proxy.affinity rule ' +
+      'on the nodes overrides this setting.',
+  check: (mode) => (parseAffinityMode(mode) === undefined ? 'unsupported affinity mode' : undefined),
 })
 
 /** TCP connections have no headers or cookies, so affinity can only use the client IP. */
 const tcpAffinity = choice(['none', 'client'], {
   help:
-    'client: when several agents serve the endpoint, all connections from one client IP stay ' +
-    'with this agent.',
+    'Session affinity, for an endpoint that several agents serve. client: all connections ' +
+      'from one client IP are routed to the same agent.',
 })
 
 const balancingFields = {
@@ -100,8 +100,8 @@ const balancingFields = {
     min: 0,
     max: WEIGHT_MAX,
     help:
-      'This agent’s share of requests, relative to the other agents that serve the endpoint. ' +
-      'With 0 it gets requests only if no other agent is available.',
+      'Load-balancing weight, relative to the other agents that serve the endpoint. An agent ' +
+        'with weight 0 gets requests only if no other agent is available.',
   }),
   priority: integer({
     default: DEFAULT_BALANCING.priority,
@@ -139,10 +139,9 @@ export const listenerFields = {
       ifEmpty: 'harmless',
       allowed: 'a path such as /healthz',
       help:
-        'Health check path, which the agent requests from the service every 10s. While the ' +
-        'response status is not between 200 and 399, requests go to other agents or get a ' +
-        '502.',
-      check: (path) => (path === '' || isHealthPath(path) ? undefined : 'invalid health path'),
+        'Health check path. The agent requests it from the service every 10s. While the ' +
+          'status is outside 200-399, requests are routed to other agents or fail with a 502.',
+      check: (path) => (path === '' || isHealthPath(path) ? undefined : 'invalid health check path'),
     }),
   }),
   accessLog: accessLogSection,
@@ -158,12 +157,14 @@ const proxyProtocol = choice(['none', 'v2'], {
 
 const servesHttp = flag({
   help:
-    'Marks the service of a tcp listener as a web server that clients reach by the ' +
-    'endpoint’s host name. Nodes with tls.acme then obtain a certificate for that name.',
+    'Declares that a tcp listener’s service is a web server, which clients reach by the ' +
+      'endpoint’s host name. Nodes configured with tls.acme then obtain a certificate for that ' +
+      'name.',
 })
 
 const PROXY_PROTOCOL_NOT_FOR_HTTP =
-  'proxy protocol is for tcp and tls listeners: http services get X-Forwarded-For'
+  'proxy_protocol is only supported for tcp and tls listeners; http services get ' +
+    'X-Forwarded-For instead'
 
 const allowSetting = allowList({
   ifEmpty: 'harmless',
@@ -175,8 +176,8 @@ const allowSetting = allowList({
 
 const withholdAllow = flag({
   help:
-    'Hides the allow entries from the nodes, which otherwise show them in the API and ' +
-    'dashboard. A client can still tell whether the target it requests is allowed.',
+    'Do not send the allowlist to the nodes, which otherwise show it in the API and ' +
+      'dashboard. A client can still tell whether the target it requests is allowed.',
 })
 
 type ListenerDestination = { readonly [Key in 'protocol' | 'addr' | 'proxyProtocol']: string } & {
@@ -185,13 +186,14 @@ type ListenerDestination = { readonly [Key in 'protocol' | 'addr' | 'proxyProtoc
 
 /**
  * Checks that a network listener uses `allow` and every other listener uses `addr`. An empty
- * `allow` is valid: rejecting the file would keep the last entry active after it was removed.
+ * `allow` is valid. Otherwise, removing the last entry would fail the reload and leave that entry
+ * active.
  */
 function* validateDestination(listener: ListenerDestination): Generator<Diagnostic> {
   const { protocol, addr, allow, hosts, proxyProtocol: proxyProtocolMode } = listener
   if (protocol !== 'network') {
     if (addr === '') yield { at: 'addr', text: 'missing addr' }
-    if (allow.length > 0) yield { at: 'allow', text: 'allow is only for network listeners' }
+    if (allow.length > 0) yield { at: 'allow', text: '"allow" is only supported for network listeners' }
     return
   }
   const unsupported = {
@@ -200,16 +202,16 @@ function* validateDestination(listener: ListenerDestination): Generator<Diagnost
     proxy_protocol: proxyProtocolMode !== 'none',
   }
   for (const [at, isSet] of Object.entries(unsupported)) {
-    if (isSet) yield { at, text: `${at} is not supported for network listeners` }
+    if (isSet) yield { at, text: `"${at}" is not supported for network listeners` }
   }
 }
 
 function validateAddr(addr: string): string | undefined {
   if (addr === '' || parseServiceAddress(addr) !== undefined) return undefined
   if (addr.startsWith('unix:'))
-    return 'invalid addr: a socket needs an absolute path of up to 107 bytes'
+    return 'invalid addr: a Unix socket path must be absolute and at most 107 bytes long'
   const lacksPort = /\D/.test(addr) && parseServiceAddress(`${addr}:1`) !== undefined
-  return lacksPort ? `invalid addr: the port is missing, as in ${addr}:3000` : 'invalid addr'
+  return lacksPort ? `invalid addr: missing port (for example, ${addr}:3000)` : 'invalid addr'
 }
 
 /** A listener in the agent's configuration file. */
@@ -219,18 +221,19 @@ export const listenerSection = section(
     addr: text({
       ifEmpty: 'harmless',
       help:
-        `Service to forward to: ${SERVICE_ADDRESS_FORMS}. URLs are for HTTP only. ` +
-        'Required, except for a network.',
+        `Address of the service to forward to: ${SERVICE_ADDRESS_FORMS}. URLs are valid only ` +
+          'for http listeners. Required, except for network listeners.',
       allowed: SERVICE_ADDRESS_FORMS,
       check: validateAddr,
     }),
     protocol: choice(['http', 'tcp', 'tls', 'network'], {
       default: 'http',
       help:
-        'Protocol of the service. tcp forwards the bytes of any protocol unchanged. tls does ' +
-        'the same, and clients need no Piko software: nodes with proxy.tls.passthrough route ' +
-        'by the TLS server name (SNI), and the service holds the certificate. network has no ' +
-        'addr: each connection specifies its target, which must be in allow.',
+        'Protocol of the service. tcp: forwards raw bytes of any protocol. tls: TLS ' +
+          'passthrough, for which clients need no Piko software. Nodes with ' +
+          'proxy.tls.passthrough route by server name (SNI), and the service holds the ' +
+          'certificate. network: takes no addr. Each connection specifies its target, which ' +
+          'must match the "allow" list.',
     }),
     allow: allowSetting,
     withholdAllow,
@@ -244,10 +247,10 @@ export const listenerSection = section(
       yield* validateDestination(listener)
       const { protocol, addr, affinity, proxyProtocol: proxyProtocolMode, ...http } = listener
       if (listener.servesHttp && protocol !== 'tcp') {
-        yield { at: 'servesHttp', text: 'serves_http is for tcp listeners' }
+        yield { at: 'servesHttp', text: 'serves_http is only supported for tcp listeners' }
       }
       if (listener.withholdAllow && protocol !== 'network') {
-        yield { at: 'withholdAllow', text: 'withhold_allow is for network listeners' }
+        yield { at: 'withholdAllow', text: 'withhold_allow is only supported for network listeners' }
       }
       if (protocol === 'http') {
         if (proxyProtocolMode !== 'none')
@@ -262,13 +265,13 @@ export const listenerSection = section(
         health: http.health.path !== '',
       }
       for (const [at, isSet] of Object.entries(httpOnly)) {
-        if (isSet) yield { at, text: `${at} is for http listeners` }
+        if (isSet) yield { at, text: `"${at}" is only supported for http listeners` }
       }
       if (addr !== '' && !isTcpServiceAddress(addr)) {
         yield { at: 'addr', text: `invalid addr for ${protocol}: use ${TCP_SERVICE_ADDRESS_FORMS}` }
       }
       if (!tcpAffinity.choices?.includes(affinity)) {
-        yield { at: 'affinity', text: `affinity of a ${protocol} listener must be none or client` }
+        yield { at: 'affinity', text: `"affinity" must be none or client for a ${protocol} listener` }
       }
     },
   },

@@ -6,7 +6,10 @@ import type { ServiceAddress } from './service/service-address.ts'
 /** Number of recent requests that the agent keeps. */
 export const REQUESTS_MAX = 100
 
-/** Larger request bodies are not stored, so 100 requests take at most 6.4 MB. */
+/**
+ * Maximum size of a stored request body. Larger bodies are not stored, which limits 100 requests to
+ * 6.4 MB.
+ */
 const BODY_BYTES_MAX = 64 * 1024
 
 /** The service that a request was sent to. */

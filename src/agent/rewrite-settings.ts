@@ -34,14 +34,14 @@ function headersSection(messages: string) {
       }),
       isPairs: true,
       help:
-        'Like set, but as "Name: path". The value is read from the file, which may change at ' +
-        'run time.',
+        'Headers to set from files, as "Name: path". The value is read from the file, which ' +
+          'may change at run time.',
     }),
     remove: list({
       ifEmpty: 'harmless',
       of: text({
         ifEmpty: 'harmless',
-        help: 'A name.',
+        help: 'A header name.',
         allowed: 'a header name',
         check: headerNameError,
       }),
@@ -58,9 +58,9 @@ export const rewriteFields = {
     default: 'preserve',
     allowed: 'preserve, rewrite, or a host such as app.internal:8080',
     help:
-      'Host header sent to the service. preserve: the client’s Host. rewrite: the service’s ' +
-      'address, for services that reject other hosts; redirects to that address are mapped ' +
-      'back. Any other value is sent as is.',
+      'Host header sent to the service. preserve: keep the client’s Host header. rewrite: ' +
+        'use the service’s address, for services that reject other hosts; redirects to that ' +
+        'address are rewritten to the client’s host. Any other value is sent as is.',
     check: (host) => (isHostHeader(host) ? undefined : 'invalid host header'),
   }),
   requestHeaders: headersSection('requests to the service'),
@@ -99,7 +99,7 @@ function validateHeaderLine(
   line: string,
   validateValue: (value: string) => string | undefined,
 ): string | undefined {
-  if (!line.includes(':')) return 'a header is missing the colon after its name'
+  if (!line.includes(':')) return 'invalid header: missing colon after the header name'
   const [name, value] = splitHeaderLine(line)
   const error = validateValue(value)
   return headerNameError(name) ?? (error === undefined ? undefined : `header ${name}: ${error}`)

@@ -13,12 +13,12 @@ function fromFile(connect: string) {
   return loadConfig(agentConfig, { file }).connect.tunnels
 }
 
-test.each(['tunnels', 'connections'])('connect.%s in a file sets the number of tunnels', (name) => {
+test.each(['tunnels', 'connections'])('connect.%s in the config file sets the number of tunnels', (name) => {
   expect(fromFile('')).toBe(2)
   expect(fromFile(`${name}: 3`)).toBe(3)
 })
 
-test('setting both connect.tunnels and its old name in one file is an error', () => {
+test('setting both connect.tunnels and its alias connect.connections in one file is an error', () => {
   expect(() => fromFile('tunnels: 3, connections: 4')).toThrow(
     'tunnels and connections are two names of one setting',
   )
@@ -46,6 +46,7 @@ test.each([
   expect(tunnels('--connect.connections', '3')).toBe(3)
   expect(tunnels('--connect.tunnels=3', '--connect.connections=3')).toBe(3)
   expect(() => tunnels('--connect.tunnels=3', '--connect.connections=4')).toThrow(
-    '--connect.tunnels and --connect.connections are two names of one setting, with two values',
+    '--connect.tunnels and --connect.connections are aliases for the same setting, but ' +
+      'have different values',
   )
 })

@@ -25,7 +25,8 @@ import {
 export const NO_LISTENERS = 'no listeners configured'
 
 const MISSING_ALLOW =
-  'missing allow: a network needs a list of allowed targets, such as 10.0.0.0/24:5432'
+  'missing "allow": a network listener requires a list of allowed targets, such as ' +
+    '10.0.0.0/24:5432'
 
 const connectSection = section(
   {
@@ -57,8 +58,9 @@ const connectSection = section(
       max: 16,
       help:
         'Number of tunnels per listener, each to a different node, so that the endpoint ' +
-        'stays reachable when a node fails. Capped at the number of nodes in the cluster, ' +
-        'and at one if the server does not report its node ID, like the Go Piko.',
+          'stays reachable when a node fails. Capped at the number of nodes in the cluster. ' +
+          'Only one tunnel is opened to a server that does not report its node ID, such as the ' +
+          'Go Piko.',
     }),
   },
   { help: 'How the agent connects to Piko.' },
@@ -210,7 +212,7 @@ export type TcpListenerConfig = Pick<
 export type ListenerConfig = HttpListenerConfig | TcpListenerConfig
 export type AgentConfig = Omit<AgentFile, 'listeners' | 'tracing'> & {
   readonly listeners: readonly ListenerConfig[]
-  /** Set only for agents that can have HTTP listeners. */
+  /** Tracing settings. Undefined for commands that run no HTTP listeners. */
   readonly tracing?: AgentFile['tracing']
 }
 export type AgentHttpConfig = ConfigOf<typeof agentHttpConfig>

@@ -11,7 +11,7 @@ test.each([
   [undefined, [YES, READ, WRITE, WRITE]],
   ['read', [YES, YES, WRITE, WRITE]],
   ['write', [YES, YES, YES, YES]],
-] as const)('AdminGate: permissions of a token with piko.admin %s', (admin, wanted) => {
+] as const)('AdminGate: a token whose piko.admin claim is %s gets the expected permissions', (admin, wanted) => {
   const uses: readonly [AdminScope, boolean][] = [
     ['read', false],
     ['read', true],

@@ -34,7 +34,10 @@ export class AdminGate {
   private readonly gate: PortGate
   private readonly getSharing: () => KeySharing | undefined
 
-  /** `getSharing` returns undefined if the admin port requires no token. */
+  /**
+   * `getSharing` returns the detector of shared admin keys, or undefined if the admin port requires
+   * no token.
+   */
   constructor(gate: PortGate, getSharing: () => KeySharing | undefined) {
     this.gate = gate
     this.getSharing = getSharing

@@ -54,7 +54,10 @@ export class Authentication {
   private readonly verifiers = new Map<AuthConfig, TokenVerifier>()
   private readonly tenants: TenantVerifiers
   private readonly sources = new Map<AuthConfig | IssuerConfig, KeySource>()
-  /** Undefined until all keys are loaded, or if the admin port requires no token. */
+  /**
+   * Detects admin keys that other ports or tenants also use. Undefined until all keys are loaded,
+   * or if the admin port requires no token.
+   */
   private sharing: KeySharing | undefined
 
   constructor(options: AuthenticationOptions) {
@@ -146,12 +149,15 @@ export class Authentication {
     )
   }
 
-  /** Returns the ids of the tenants that list the domain. */
+  /** Returns the ids of the tenants that have this domain in their `domains` setting. */
   getDomainClaimants(domain: string): readonly string[] {
     return this.tenants.getDomainClaimants(domain)
   }
 
-  /** The largest leeway of any port or tenant: how long a token may be accepted after its `exp`. */
+  /**
+   * The largest clock skew allowance of any port or tenant: how long after its `exp` a token may
+   * still be accepted.
+   */
   get leewayMs(): number {
     return this.settings().reduce((longest, [, auth]) => Math.max(longest, auth.leewayMs), 0)
   }
@@ -185,7 +191,7 @@ export class Authentication {
       ['proxy.auth', proxy],
       ['upstream.auth', upstream],
       ['admin.auth', admin],
-      ...tenants.map(({ id, auth }) => [`auth of the tenant ${id}`, auth] as const),
+      ...tenants.map(({ id, auth }) => [`auth section of tenant ${id}`, auth] as const),
     ]
   }
 
@@ -204,7 +210,10 @@ export class Authentication {
     for (const [name, auth] of this.settings()) this.warnIfWeakKey(name, auth)
   }
 
-  /** Only warns, because existing configurations use short keys and must keep working. */
+  /**
+   * Logs a warning if the HMAC key is too short. The key is not rejected, because existing
+   * configurations use short keys and must keep working.
+   */
   private warnIfWeakKey(name: string, { hmacSecretKey: key }: AuthConfig): void {
     if (!key.isSet || key.byteLength >= HMAC_BYTES_MIN) return
     this.options.logger.warn(
@@ -215,8 +224,8 @@ export class Authentication {
   }
 
   /**
-   * Returns the ports and tenants that might share a key with the admin port: those whose tokens
-   * cannot be distinguished from admin tokens by audience or issuer.
+   * Returns the ports and tenants that might share a key with the admin port. These are the ones
+   * whose tokens have no audience or issuer that distinguishes them from admin tokens.
    */
   private findAdminKeySharers(): KeySharer[] {
     const { proxy, upstream } = this.options
@@ -308,7 +317,10 @@ export class Authentication {
   }
 }
 
-/** Whether the audiences or issuers differ, so that neither side accepts the other's tokens. */
+/**
+ * Whether two auth sections require different audiences or issuers, so that neither accepts the
+ * other's tokens.
+ */
 function differInAudienceOrIssuer(one: AuthConfig, other: AuthConfig | IssuerConfig): boolean {
   const differ = (a: string, b: string) => a !== '' && b !== '' && a !== b
   const issuers = 'jwks' in other ? [other.issuer] : getIssuerSpellings(other.issuer)

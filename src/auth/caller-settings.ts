@@ -2,7 +2,10 @@ import { flag } from '../config/schema/number-fields.ts'
 import type { ConfigOf, Diagnostic, Section } from '../config/schema/section.ts'
 import { text } from '../config/schema/text-fields.ts'
 
-/** Settings, shared by login providers and issuers, that select the claims describing a caller. */
+/**
+ * Settings that select which claims hold a caller's name, email address and groups. Shared by login
+ * providers and token issuers.
+ */
 export const callerFields = {
   nameClaim: text({
     ifEmpty: 'deliberate',

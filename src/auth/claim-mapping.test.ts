@@ -55,7 +55,7 @@ test("a service account cannot reach another account's endpoint or namespace", (
   fc.assert(property, { numRuns: 5_000 })
 })
 
-test('all claims must match, including nested claims, lists, numbers and prefixes', () => {
+test('a mapping applies only if all its claim conditions match, including nested claims, lists, numbers and prefixes', () => {
   const mapping = mappingOf({
     claims: {
       sub: 'repo:acme/{repo}:*',
@@ -105,7 +105,7 @@ test.each([
   [{ mappings: [{ claims: ACCOUNT, listen: ['{ns}*'] }] }, 'needs a separator'],
   [{ mappings: [{ ...ANY, hosts: ['https://a'] }] }, 'is not a host'],
   [{ mappings: [{ ...ANY, tenant: '*' }] }, 'is not the id of a tenant'],
-])('an issuer with %j is rejected', (change, text) => {
+])('an issuer configured with %j is rejected', (change, text) => {
   const issuers = JSON.parse(JSON.stringify([{ ...ISSUER, mappings: [ANY], ...change }]))
   expect(() => loadValue(authSection, { issuers })).toThrow(text)
 })

@@ -15,12 +15,15 @@ import { parseCondition, type MappingConfig } from './issuer-settings.ts'
 /** The part of a grant that describes what the token may do. */
 export type Permissions = Pick<Grant, 'listen' | 'connect' | 'hosts' | 'admin' | 'tenantId'>
 
-/** Maximum number of matching combinations of list-valued claims. Further matches are ignored. */
+/**
+ * Maximum number of ways in which a token's claims may match one mapping. Array claims can match
+ * several times; further matches are ignored.
+ */
 const MATCHES_MAX = 100
 
 /**
- * A single lowercase DNS label. Other values could expand to a deeper subdomain or to someone
- * else's host.
+ * Matches a single lowercase DNS label. Placeholder values in host templates must match it, or they
+ * could expand to a deeper subdomain or to someone else's host.
  */
 const LABEL = /^[a-z\d-]+$/
 

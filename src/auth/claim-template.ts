@@ -17,7 +17,8 @@ export interface ClaimTemplate {
 export type PlaceholderValues = ReadonlyMap<string, string>
 
 /**
- * A valid placeholder value: no wildcards, and no delimiters used in route keys, paths or subjects.
+ * Matches a valid placeholder value. Excludes wildcards and the delimiters used in route keys,
+ * paths and subjects.
  */
 const VALUE = /^[\w.-]{1,253}$/
 

@@ -3,7 +3,7 @@ import { isObject } from '../std/shape.ts'
 /** A token's payload, or the response of a provider's userinfo endpoint. */
 export type Claims = Readonly<Record<string, unknown>>
 
-/** Claims in which providers put an email address, verified or not. */
+/** The claims that identity providers use for email addresses, whether verified or not. */
 const EMAIL_CLAIMS = ['email', 'preferred_username', 'upn', 'unique_name']
 
 /**

@@ -4,14 +4,14 @@ import { findCredentials } from './credentials.ts'
 const none = { field: undefined, tenantId: '' }
 
 test.each([
-  ['nothing', [], { ...none, token: { refused: 'missing-authorization' } }],
+  ['no credentials', [], { ...none, token: { refused: 'missing-authorization' } }],
   [
-    'an empty field',
+    'an empty header',
     ['Authorization', ''],
     { ...none, token: { refused: 'missing-authorization' } },
   ],
   [
-    'Piko’s own field, wherever it stands',
+    'x-piko-authorization takes precedence in any position',
     ['Authorization', 'Bearer a', 'X-Piko-Authorization', 'Bearer b'],
     { field: 'x-piko-authorization', tenantId: '', token: 'b' },
   ],
@@ -21,12 +21,12 @@ test.each([
     { field: 'authorization', tenantId: '', token: 'a' },
   ],
   [
-    'the first of several',
+    'the first of several headers is used',
     ['authorization', 'Bearer a', 'authorization', 'Bearer b', 'x-piko-tenant-id', 't'],
     { field: 'authorization', tenantId: 't', token: 'a' },
   ],
   [
-    'two blanks',
+    'a second space is part of the token',
     ['authorization', 'Bearer  a'],
     { field: 'authorization', tenantId: '', token: ' a' },
   ],

@@ -10,9 +10,9 @@ export interface Credentials {
   readonly token: string | Denied
   /** The header that carried the token, if any. */
   readonly field: TokenHeader | undefined
-  /** Empty if the request does not specify a tenant. */
+  /** The requested tenant's id, or empty if the request does not specify one. */
   readonly tenantId: string
-  /** The client IP. Verification capacity is shared fairly among client IPs. */
+  /** The client IP. Used to queue signature checks fairly among clients. */
   readonly address: string
 }
 

@@ -22,7 +22,10 @@ export type RefusalReason =
   | 'unknown-key'
   | 'busy'
 
-/** Property that marks an invalid-token response. It survives copies made to add headers. */
+/**
+ * The property that marks a response as rejecting an invalid token. Unlike object identity, the
+ * marker is preserved when the response is copied to add headers.
+ */
 const BAD_TOKEN = 'isBadToken'
 
 /**
@@ -44,7 +47,8 @@ export const DENIALS = {
   // The token is valid but has insufficient scope (RFC 6750 §3.1).
   'admin-read-required': forbidden('admin scope required: piko.admin must be read or write'),
   'admin-write-required': forbidden('admin scope required: piko.admin must be write'),
-  // The token may be valid: listeners retry after a 503 and give up after a 401.
+  // Use 503 when the token might be valid, because listeners retry after a 503 but give up after a
+  // 401.
   unavailable: unavailable('verification keys unavailable', 5),
   'unknown-key': unavailable('unknown key', 1),
   'no-tenants-yet': unavailable('unknown tenant: this node has no tenants yet', 1),
@@ -104,9 +108,7 @@ export function denyEndpoint(grant: Grant, scope: Scope, expected: string): Deni
   return { refused: 'endpoint-not-permitted', failed }
 }
 
-/**
- * Whether the response rejects an invalid token. Well-behaved clients rarely send invalid tokens.
- */
+/** Whether the response is the 401 for an invalid token, which well-behaved clients rarely get. */
 export function isBadTokenResponse(response: object | undefined): boolean {
   return response !== undefined && BAD_TOKEN in response
 }

@@ -37,7 +37,7 @@ test.each([
   [{ tenant_id: 1 }, 'malformed', 'malformed'],
   [[], 'malformed', 'malformed'],
   ['orders', 'malformed', 'malformed'],
-])('the claim %j grants %s, or %s with require_endpoints', (piko, lenient, required) => {
+])('the claim %j grants %s by default, and %s when require_endpoints is set', (piko, lenient, required) => {
   expect(scopes(piko)).toBe(lenient)
   expect(scopes(piko, strict)).toBe(required)
 })

@@ -19,12 +19,19 @@ export interface Grant {
   readonly hosts: readonly string[]
   /** Network targets that connections may request, in AllowList syntax. Undefined allows all. */
   readonly targets?: readonly string[] | undefined
-  /** Undefined if the token has no `piko.admin` claim, in which case AdminGate decides. */
+  /**
+   * The token's access to the admin port. Undefined if it has no `piko.admin` claim, in which case
+   * AdminGate applies the default.
+   */
   readonly admin: AdminScope | undefined
-  /** The host of a share link token. Only `ProxyGate.examineLink` accepts these tokens. */
+  /**
+   * For a share link token, the host that it gives access to. Only `ProxyGate.authenticateLink`
+   * accepts these tokens.
+   */
   readonly link?: string
   /**
-   * Set if the permissions come from an `auth.issuers` mapping, which grants nothing implicitly.
+   * True if the permissions come from a claim mapping in `auth.issuers`. Mapped tokens get no
+   * default permissions.
    */
   readonly isMapped?: true
   /** Set in tokens that nodes issue to an enrolled agent. `subject` is then the agent's name. */
@@ -34,11 +41,13 @@ export interface Grant {
   /** The `sub` and `jti` claims, which identify the caller in logs. */
   readonly subject?: string | undefined
   readonly tokenId?: string | undefined
-  /** See Revocable. */
+  /**
+   * Other names of the subject, such as email addresses. Revoking any of them revokes the token.
+   */
   readonly aliases?: readonly string[] | undefined
   /**
-   * The issuer's caller settings. Undefined if the token was verified with a port's or tenant's own
-   * keys.
+   * The issuer's settings for which claims describe the caller. Undefined if the token was verified
+   * with keys configured directly on a port or tenant.
    */
   readonly callerSettings?: CallerSettings
   /** The `iat` claim as Unix time in ms, or 0 if missing. */

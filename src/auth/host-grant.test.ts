@@ -16,7 +16,7 @@ test.each([
   expect(coversHost(readHosts([pattern]), host)).toBe(isPermitted)
 })
 
-test('an empty pattern list allows no host, and a single-label name needs an exact match', () => {
+test('an empty host pattern list allows no host, and a single-label hostname requires an exact match', () => {
   expect(coversHost([], 'app.example.com')).toBe(false)
   expect(coversHost(['*.com'], 'localhost')).toBe(false)
   expect(coversHost(ANY_HOST, 'localhost')).toBe(true)

@@ -1,6 +1,6 @@
 import { parseHostPattern } from '../net/http/host-pattern.ts'
 
-/** Permits every host. */
+/** The host pattern list that permits every host. */
 export const ANY_HOST: readonly string[] = ['*']
 
 /** Normalizes the hosts in a token's claim with parseHostPattern. Malformed entries are dropped. */

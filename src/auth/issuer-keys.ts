@@ -8,11 +8,11 @@ import { type FetchOptions, readDocument } from './jwks-document.ts'
 /** Where and how to fetch an issuer's keys. */
 export interface IssuerLocation {
   readonly issuer: string
-  /** If empty or absent, the URL is discovered from the issuer's metadata. */
+  /** The key set (JWKS) URL. If empty or absent, it is discovered from the issuer's metadata. */
   readonly jwksUrl?: string
   /** Path to a PEM file of CA certificates. */
   readonly rootCas?: string
-  /** Alternative to `rootCas`. */
+  /** Ready-made TLS settings for fetching the keys. Used if `rootCas` is not set. */
   readonly tls?: { readonly current: ClientTls }
   readonly token?: SecretText
 }
@@ -51,7 +51,7 @@ export async function readIssuerKeys(
   try {
     return { text: await read(url), metadata }
   } catch (cause) {
-    throw new Error(`its jwks_uri at ${url.origin}: ${describeError(cause)}`, { cause })
+    throw new Error(`cannot fetch the issuer's jwks_uri from ${url.origin}: ${describeError(cause)}`, { cause })
   }
 }
 
@@ -59,7 +59,7 @@ function parseJwksUri({ jwks_uri: uri }: IssuerMetadata, issuer: string): URL {
   if (typeof uri !== 'string' || !URL.canParse(uri)) throw new Error('the metadata has no jwks_uri')
   const url = new URL(uri)
   if (url.protocol === 'https:' || url.protocol === new URL(issuer).protocol) return url
-  throw new Error('the jwks_uri of the metadata is not https')
+  throw new Error("the jwks_uri in the issuer's metadata must use https")
 }
 
 function loadRootCas(path: string): ClientTls {

@@ -34,18 +34,19 @@ test.each([
   expect(await issuerAt(configured, named)).toBeUndefined()
 })
 
-test('every candidate URL is tried, and the error lists them all if none has metadata', async () => {
+test('every well-known metadata URL is tried, and the error lists them all if discovery fails', async () => {
   const responses = ['<html>', '{}', '[]']
   const read = async () => responses.shift() ?? Promise.reject(new CodedError('no-document', '404'))
   await expect(readMetadata('https://id.test/a/', read)).rejects.toThrow(
-    'found no metadata: /a/.well-known/openid-configuration: it is not JSON; ' +
-      '/.well-known/oauth-authorization-server/a: it names no issuer; ' +
-      '/.well-known/openid-configuration/a: it names no issuer; ' +
+    'found no OIDC discovery metadata: /a/.well-known/openid-configuration: ' +
+      'the document is not JSON; ' +
+      '/.well-known/oauth-authorization-server/a: the document has no "issuer" property; ' +
+      '/.well-known/openid-configuration/a: the document has no "issuer" property; ' +
       '/a/.well-known/oauth-authorization-server: 404',
   )
 })
 
-test('a server that is down is only tried once', async () => {
+test("metadata discovery stops after one attempt if the issuer's server is down", async () => {
   let asked = 0
   const read = async () => Promise.reject(new Error(`down ${(asked += 1)}`))
   await expect(readMetadata('https://id.test/a', read)).rejects.toThrow('down 1')

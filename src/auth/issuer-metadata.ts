@@ -36,8 +36,9 @@ export function metadataUrls(issuer: string): [URL, ...URL[]] {
 }
 
 /**
- * Discovers an issuer's metadata. `read` must reject like `readDocument`. Stops at the first error
- * that is not specific to one URL. For `allowMultiTenant`, see `isMultiTenantIssuer`.
+ * Fetches an issuer's discovery document, trying each candidate URL in turn. Stops at the first
+ * error that is not specific to one URL. `read` must reject with the same error codes as
+ * `readDocument`. `allowMultiTenant` accepts Entra's multi-tenant issuer.
  */
 export async function readMetadata(
   issuer: string,
@@ -55,14 +56,14 @@ export async function readMetadata(
           : issuerMatches(issuer, document.issuer)
         if (isAccepted) return document
         mismatch ??= issuerMismatchError(issuer, document.issuer)
-      } else misses.push(`${url.pathname}: it names no issuer`)
+      } else misses.push(`${url.pathname}: the document has no "issuer" property`)
     } catch (error) {
       const code = errorCode(error)
       if (code !== 'no-document' && code !== 'not-json') throw mismatch ?? error
       misses.push(`${url.pathname}: ${describeError(error)}`)
     }
   }
-  throw mismatch ?? new Error(`found no metadata: ${misses.join('; ')}`)
+  throw mismatch ?? new Error(`found no OIDC discovery metadata: ${misses.join('; ')}`)
 }
 
 /**
@@ -104,9 +105,9 @@ export function isMultiTenantIssuer(issuer: string): boolean {
 
 function issuerMismatchError(expected: string, actual: string): Error {
   const hint = isMultiTenantIssuer(actual)
-    ? '; that stands for all tenants of Entra, so put the id of yours into the issuer'
+    ? "; that is Entra's multi-tenant issuer, so use your own Entra tenant id in the issuer URL"
     : ''
   const quotedIssuer = JSON.stringify(actual.slice(0, 200))
   const values = `expected ${JSON.stringify(expected)}, found ${quotedIssuer}`
-  return new CodedError(ISSUER_MISMATCH, `the metadata is of another issuer: ${values}${hint}`)
+  return new CodedError(ISSUER_MISMATCH, `issuer mismatch in the discovery metadata: ${values}${hint}`)
 }

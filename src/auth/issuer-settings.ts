@@ -126,7 +126,10 @@ export const issuerItems = items(issuerSection, {
     'mappings, and the piko claim is ignored. Can be combined with the other keys.',
 })
 
-/** Checks a port's issuers for duplicates, including of the issuer configured for its own keys. */
+/**
+ * Checks that a port's issuers are unique and differ from `localIssuer`, the port's `auth.issuer`
+ * setting.
+ */
 export function* validateIssuers(
   issuers: readonly IssuerConfig[],
   localIssuer: string,

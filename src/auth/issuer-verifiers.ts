@@ -19,8 +19,8 @@ import type { KeySource } from './key-source.ts'
 export class IssuerVerifiers implements TokenVerifier {
   private readonly byIssuer: ReadonlyMap<string, TokenVerifier>
   /**
-   * Like `byIssuer`, plus each issuer's alternative trailing-slash spelling, unless that spelling
-   * is configured as a separate issuer.
+   * The verifiers by `iss` value. Each issuer is listed both with and without a trailing slash,
+   * unless the other form is configured as a separate issuer.
    */
   private readonly bySpelling: ReadonlyMap<string, TokenVerifier>
   private readonly fallback: TokenVerifier | undefined
@@ -78,8 +78,8 @@ export class ProviderVerifier {
   }
 
   /**
-   * The issuer as the provider spells it, because clients require an exact match. Falls back to the
-   * configured value until the metadata has loaded.
+   * The issuer exactly as given in the provider's metadata, because clients require an exact match.
+   * Falls back to the configured value until the metadata has loaded.
    */
   get issuer(): string {
     return this.keys.metadata?.issuer ?? this.configuredIssuer
@@ -130,7 +130,7 @@ export function createMappedGrantReader(settings: IssuerConfig): GrantReader {
       const identity = readTokenIdentity(claims, context, settings)
       return { ...identity, ...permissions, isMapped: true, callerSettings: settings }
     }
-    const expected = 'claims that a mapping of its issuer matches'
+    const expected = "claims matching one of the issuer's mappings"
     return { refused: 'unmapped-token', failed: { claim: 'sub', found: claims['sub'], expected } }
   }
 }

@@ -8,12 +8,13 @@ import { unquote } from '../std/key-text.ts'
 import { isObject } from '../std/shape.ts'
 import { parseJwk, type VerificationKey } from './verification-key.ts'
 
-/** Real key sets are a few kilobytes. */
+/** Maximum size of a fetched document. Real key sets are only a few kilobytes. */
 const DOCUMENT_BYTES_MAX = 256 * 1024
 const KEYS_MAX = 100
 
 /**
- * Prefers the media type from RFC 7517 §8.5, but accepts any, since static file servers use others.
+ * The Accept header. It prefers the JWKS media type (RFC 7517 §8.5) but allows any type, because
+ * static file servers use other types.
  */
 const ACCEPT = 'application/jwk-set+json, application/json, */*;q=0.1'
 
@@ -44,22 +45,22 @@ export async function readDocument(
     if (status !== 200) {
       response.destroy()
       const code = status >= 500 || status === 429 ? 'server-failed' : 'no-document'
-      throw new CodedError(code, `the server responds with status ${status}`)
+      throw new CodedError(code, `the server responded with status ${status}`)
     }
     return await readText(response, bytesMax)
   } catch (error) {
     if (!signal.aborted && response?.complete === false && response.errored !== null) {
-      throw new Error('the response is truncated', { cause: error })
+      throw new Error('the response was truncated', { cause: error })
     }
     // Replace the generic abort error with one that mentions the timeout.
-    throw signal.aborted ? new Error('the server does not respond in time') : error
+    throw signal.aborted ? new Error('the request timed out') : error
   }
 }
 
 /** Reads a key set from a file URL. Throws an Error with the reason if the file is unreadable. */
 export function readJwksFile(url: URL): string {
   const content = readFileText(fileURLToPath(url))
-  if ('refused' in content) throw new Error(`it ${content.refused}`)
+  if ('refused' in content) throw new Error(`the file ${content.refused}`)
   return content.text
 }
 
@@ -77,11 +78,11 @@ export interface ParsedJwks {
  */
 export function parseJwks(text: string, isPublished = false): ParsedJwks {
   const jwks = parseJwkList(text)
-  if (jwks.length > KEYS_MAX) throw new Error(`it has more than ${KEYS_MAX} keys`)
+  if (jwks.length > KEYS_MAX) throw new Error(`the key set has more than ${KEYS_MAX} keys`)
   const keys: VerificationKey[] = []
   const unusable: string[] = []
   jwks.forEach((jwk, index) => {
-    const key = isObject(jwk) ? parseJwk(jwk) : { unusable: 'it is not an object' }
+    const key = isObject(jwk) ? parseJwk(jwk) : { unusable: 'not a JSON object' }
     if (key === undefined) return
     if ('unusable' in key) unusable.push(`${describeJwk(jwk, index)}: ${key.unusable}`)
     else if (isPublished && hasSecret(jwk))
@@ -89,11 +90,11 @@ export function parseJwks(text: string, isPublished = false): ParsedJwks {
     else keys.push(key)
   })
   if (keys.length === 0 && unusable.length > 0)
-    throw new Error('none of its keys can verify signatures')
+    throw new Error('none of the keys can verify signatures')
   return { keys, unusable }
 }
 
-const SECRET_KEY_REASON = 'it is an HMAC key or a private key'
+const SECRET_KEY_REASON = 'HMAC keys and private keys are not allowed in a public key set'
 
 function hasSecret(jwk: unknown): boolean {
   return isObject(jwk) && (jwk['kty'] === 'oct' || 'd' in jwk)
@@ -108,7 +109,7 @@ function describeJwk(jwk: unknown, index: number): string {
 function parseJwkList(text: string): readonly unknown[] {
   const document = parseJson(text)
   const jwks = isObject(document) ? document['keys'] : undefined
-  if (!Array.isArray(jwks)) throw new Error('it is not a key set')
+  if (!Array.isArray(jwks)) throw new Error('the document is not a key set (JWKS)')
   return jwks
 }
 
@@ -117,6 +118,6 @@ export function parseJson(text: string): unknown {
   try {
     return JSON.parse(unquote(text))
   } catch {
-    throw new CodedError('not-json', 'it is not JSON')
+    throw new CodedError('not-json', 'the document is not JSON')
   }
 }

@@ -81,17 +81,17 @@ test('refreshes triggered by unknown key ids are rate limited', async () => {
   expect(server.asked).toBe(2)
 })
 
-test('when the server fails, existing keys are kept and tokens with unknown keys get "unavailable"', async () => {
+test('when the JWKS server fails, cached keys are kept and tokens with an unknown key ID get "unavailable"', async () => {
   const server = await KeyServer.start()
   server.serve({ a: first })
   const { outcome, reasons } = await verifierAt(server)
   server.say('', 503)
   expect(await outcome(second, 'b')).toBe('unavailable')
   expect(await outcome(first, 'a')).toBe('in')
-  expect(reasons()).toEqual(['the server responds with status 503'])
+  expect(reasons()).toEqual(['the server responded with status 503'])
 })
 
-test('tokens get "unavailable" until the first load succeeds', async () => {
+test('token verification returns "unavailable" until the key set has loaded once', async () => {
   const server = await KeyServer.start()
   server.say('', 500)
   const { outcome } = await verifierAt(server)
@@ -108,7 +108,7 @@ test('a key set is refreshed in the background before its cache TTL expires', as
   expect(loads).not.toContain(false)
 })
 
-test('a failed load is retried until it succeeds', async () => {
+test('a failed key set fetch is retried until it succeeds', async () => {
   const server = await KeyServer.start()
   server.serve({ a: first })
   const { loads } = await verifierAt(server, { cacheTtlMs: 20 })
@@ -131,7 +131,7 @@ test('clients with unknown key ids do not prevent other clients from using a new
   await expect.poll(async () => outcome(second, 'b')).toBe('in')
 })
 
-test('a client IP triggers one refresh per interval, but other IPs can trigger one soon after', async () => {
+test('key set refreshes are rate limited per client IP, so another IP can trigger a refresh soon afterwards', async () => {
   const server = await KeyServer.start()
   server.serve({ a: first })
   const { keys } = await verifierAt(server, { refreshIntervalMs: 3_600_000 })
@@ -140,7 +140,7 @@ test('a client IP triggers one refresh per interval, but other IPs can trigger o
   expect(server.asked).toBe(2)
 })
 
-test('unusable keys are skipped with one warning, and the others are used', async () => {
+test('unusable keys in a key set are skipped with one warning, and the valid keys are used', async () => {
   const server = await KeyServer.start()
   const useless = [{ kty: 'oct', kid: 'empty', k: '' }, rsa1024, { kty: 'oct', k: 7 }, { kty: 'x' }]
   const set = { keys: [...useless, publicJwk(first, { use: 'enc' }), publicJwk(first)] }
@@ -152,14 +152,15 @@ test('unusable keys are skipped with one warning, and the others are used', asyn
   }
   await keys.load()
   expect(warnings()).toEqual([
-    'key "empty": it is empty; key 2: 1024 bits are too few, 2048 is the least; ' +
-      'key 3: it is malformed, or of an unknown kind; ' +
-      'key 4: it is malformed, or of an unknown kind',
+    'key "empty": the key is empty; ' +
+      'key 2: the RSA key has 1024 bits, but must have at least 2048; ' +
+      'key 3: malformed key or unsupported key type; ' +
+      'key 4: malformed key or unsupported key type',
   ])
 })
 
 test.each([
-  ['no members', []],
+  ['no keys', []],
   ['keys for encryption only', [publicJwk(second, { use: 'enc' })]],
 ])('a key set with %s removes all previous keys', async (_what, members) => {
   const server = await KeyServer.start()
@@ -178,9 +179,9 @@ const NEVER = 'a response that never completes'
 
 /** Responses that are not a usable key set, and the logged reason for each. */
 const BAD_RESPONSES: readonly (readonly [string, RequestListener | string, string])[] = [
-  ['HTML', '<html>sorry</html>', 'it is not JSON'],
-  ['JSON without keys', '["keys"]', 'it is not a key set'],
-  ['keys that are not a list', '{"keys":{}}', 'it is not a key set'],
+  ['HTML', '<html>sorry</html>', 'the document is not JSON'],
+  ['JSON without keys', '["keys"]', 'the document is not a key set (JWKS)'],
+  ['keys that are not a list', '{"keys":{}}', 'the document is not a key set (JWKS)'],
   [
     'unusable keys only',
     JSON.stringify({
@@ -195,12 +196,12 @@ const BAD_RESPONSES: readonly (readonly [string, RequestListener | string, strin
         { kty: 'EC', crv: 'P-256', x: 'AA', y: 'AA' },
       ],
     }),
-    'none of its keys can verify signatures',
+    'none of the keys can verify signatures',
   ],
   [
     'too many keys',
     JSON.stringify({ keys: Array.from({ length: 101 }, () => ({})) }),
-    'it has more than 100 keys',
+    'the key set has more than 100 keys',
   ],
   [
     'an endless response',
@@ -213,11 +214,11 @@ const BAD_RESPONSES: readonly (readonly [string, RequestListener | string, strin
     },
     'the response is too large',
   ],
-  [NEVER, (_request, response) => void response.write('{'), 'the server does not respond in time'],
+  [NEVER, (_request, response) => void response.write('{'), 'the request timed out'],
   [
     'a redirect',
     (_request, response) => response.writeHead(302, { location: '/elsewhere' }).end(),
-    'the server responds with status 302',
+    'the server responded with status 302',
   ],
   [
     'a truncated response',
@@ -225,7 +226,7 @@ const BAD_RESPONSES: readonly (readonly [string, RequestListener | string, strin
       response.writeHead(200, { 'content-length': 100 }).write('{')
       request.socket.end()
     },
-    'the response is truncated: aborted',
+    'the response was truncated: aborted',
   ],
 ]
 
@@ -241,15 +242,19 @@ test.each(BAD_RESPONSES)('JwksKeys: %s leaves the keys unchanged', async (name, 
   expect(await outcome(first, 'a')).toBe('in')
 })
 
-test('a key set in a missing file is an error', async () => {
+test('loading a key set from a missing file fails', async () => {
   const server = { url: new URL('file:///nowhere/keys.json') } as KeyServer
   await expect(verifierAt(server)).rejects.toThrow(/keys\.json is unusable/)
 })
 
 test.each<[string, (headers: Record<string, unknown>) => boolean, string]>([
-  ['wants a User-Agent', (headers) => String(headers['user-agent']).startsWith('piko/'), ''],
-  ['has only the type of RFC 7517', ({ accept }) => String(accept).includes('jwk-set+json'), ''],
-  ['has a plain file', ({ accept }) => String(accept).includes('*/*'), ''],
+  ['requires a User-Agent', (headers) => String(headers['user-agent']).startsWith('piko/'), ''],
+  [
+    'serves only the RFC 7517 media type',
+    ({ accept }) => String(accept).includes('jwk-set+json'),
+    '',
+  ],
+  ['serves a plain file', ({ accept }) => String(accept).includes('*/*'), ''],
   ['sends a byte order mark', () => true, '\uFEFF'],
 ])('a key set loads from a server that %s', async (_what, isServed, start) => {
   const server = await KeyServer.start()

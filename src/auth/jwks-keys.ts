@@ -25,7 +25,7 @@ export interface JwksOptions {
   /** Timeout for each load attempt. */
   readonly timeoutMs: number
   readonly logger: Logger
-  /** Called after every attempt. */
+  /** Called after every attempt to load the key set. */
   readonly onLoad: (succeeded: boolean) => void
   /** Minimum interval between refreshes triggered by unknown key ids from the same client IP. */
   readonly refreshIntervalMs?: number
@@ -39,7 +39,9 @@ const GLOBAL_REFRESH_INTERVAL_MS = 1_000
 /** Backoff for retrying a failed load. */
 const RETRY = { minMs: 1_000, maxMs: 60_000, jitter: 0.1 }
 
-/** Staggers the periodic refreshes of nodes that started at the same time. */
+/**
+ * Jitter for the refresh interval, so that nodes started together do not refresh at the same time.
+ */
 const JITTER = 0.1
 
 /** The status of a key set. The URL omits the userinfo and query, which may contain secrets. */
@@ -62,9 +64,7 @@ export class JwksKeys implements KeySource {
   private loading: Promise<boolean> | undefined
   private lastLoadSucceeded = false
   private lastRefreshMs = Number.NEGATIVE_INFINITY
-  /**
-   * Maps each client IP to the time it last triggered a refresh, for as long as it is rate limited.
-   */
+  /** Maps each rate-limited client IP to the time when it last triggered a refresh. */
   private readonly refreshTimesByClient = new Map<string, number>()
   private timer: NodeJS.Timeout | undefined
   private closed = false
@@ -106,8 +106,8 @@ export class JwksKeys implements KeySource {
       this.pruneRefreshTimes(nowMs - refreshIntervalMs)
       if (this.refreshTimesByClient.has(address))
         return this.lastLoadSucceeded ? 'paused' : 'failed'
-      // Clients with unknown key ids must not cause unlimited loads, nor delay the discovery of a
-      // new key for other clients.
+      // Rate limit refreshes across all clients too. This interval is short, so that one client's
+      // unknown key ids cannot delay the discovery of a new key for other clients.
       const intervalMs = Math.min(GLOBAL_REFRESH_INTERVAL_MS, refreshIntervalMs)
       if (nowMs - this.lastRefreshMs < intervalMs) return 'paused'
       this.lastRefreshMs = nowMs
@@ -180,9 +180,9 @@ export class JwksKeys implements KeySource {
     const { minKeyBytes = 0, logger } = this.options
     const kept = keys.filter((key) => !isSecretShorterThan(key, minKeyBytes))
     if (kept.length === 0 && keys.length > 0)
-      throw new Error(`each of its keys ${describeTooShort(minKeyBytes)}`)
+      throw new Error(`every key in the set ${describeTooShort(minKeyBytes)}`)
     if (keys.some((key) => isSecretShorterThan(key, HMAC_BYTES_MIN))) {
-      const text = `an HMAC key of a key set ${describeTooShort(HMAC_BYTES_MIN)}: it can be guessed`
+      const text = `an HMAC key in the key set ${describeTooShort(HMAC_BYTES_MIN)} and can be brute-forced`
       logger.warn(text, { url: this.redactedUrl, used: kept.length === keys.length })
     }
     return kept

@@ -34,7 +34,7 @@ function start(options: Partial<JwtVerifierOptions> = {}) {
   return { verifier, outcome, keys, clock, how, logger }
 }
 
-test('a burst with one token needs one signature check, and later requests need none', async () => {
+test("a token's signature is verified once for a burst of requests, and later requests hit the cache", async () => {
   const { verifier, outcome, how } = start()
   const token = await signToken(signer, { exp: NOW_S + 60 })
   expect(verifier.isCached(token)).toBe(false)
@@ -96,7 +96,7 @@ test('a token signed with another secret is invalid', async () => {
 })
 
 test.each([' ', '\t', '\n', '=', '+', '.'])(
-  'a token with %j at any position is invalid',
+  'a token with %j inserted at any position is invalid',
   async (odd) => {
     const { outcome, how } = start()
     const token = await signToken(signer)
@@ -155,7 +155,7 @@ test('tokens waiting for a key refresh do not block tokens with a known key', as
   expect(new Set(await Promise.all(waiting))).toEqual(new Set(['invalid-token', 'busy']))
 })
 
-test('a flood from one address is rejected as busy without blocking other addresses', async () => {
+test('a flood of tokens from one IP is rejected as busy without blocking other IPs', async () => {
   const { outcome } = start()
   const flood = await Promise.all(
     Array.from({ length: 400 }, async (_, i) => signToken(other, { sub: `${i}` })),
@@ -169,7 +169,7 @@ test('a flood from one address is rejected as busy without blocking other addres
   expect(await outcome(await signToken(signer, { sub: 'later' }), 'stranger')).toBe('in')
 })
 
-test('tokens waiting for a key refresh are evicted in favor of tokens from other addresses', async () => {
+test('tokens waiting for a key refresh are evicted from the queue in favor of tokens from other IPs', async () => {
   let answer: (outcome: RefreshOutcome) => void = () => {}
   const answered = new Promise<RefreshOutcome>((resolve) => {
     answer = resolve
@@ -210,7 +210,7 @@ test('a cached token is accepted immediately, even during a flood from the same 
   expect(verifier.verify(token, 'shared')).not.toBeInstanceOf(Promise)
 })
 
-test('a key that the library cannot use is skipped and logged once', async () => {
+test('a key that the JWT library cannot use is skipped and logged once', async () => {
   const keys = new StaticKeys([hmacKey(''), hmacKey('a secret that is long enough for HS256')])
   const { outcome, logger } = start({ keys })
   const stranger = makeSigningKey('HS256')
@@ -231,7 +231,7 @@ test.each([
   [{ nbf: NOW_S + 300 }, 'early-token', ['nbf', /T08:05:00/, /^not after .*T08:00:00/]],
   [{ nbf: NOW_S + 301 }, 'invalid-token', ['nbf', /T08:05:01/, /^not after .*T08:00:00/]],
   [{ nbf: 1e300 }, 'invalid-token', ['nbf', /e\+300/, /^not after/]],
-  [{ piko: { listen: 'a' } }, 'invalid-token', ['piko', { listen: 'a' }, /lists of texts/]],
+  [{ piko: { listen: 'a' } }, 'invalid-token', ['piko', { listen: 'a' }, /arrays of strings/]],
 ])(
   'the denial of %j reports the claim with its actual and expected values',
   async (claims, refused, values) => {
@@ -244,7 +244,7 @@ test.each([
   },
 )
 
-test("the leeway extends a token's validity at both ends, including for cached tokens", async () => {
+test('clock skew leeway applies to both `nbf` and `exp`, including for cached tokens', async () => {
   const { outcome, clock } = start({ leewayMs: 30_000 })
   const token = await signToken(signer, { nbf: NOW_S + 31, exp: NOW_S + 60 })
   expect(await outcome(token)).toBe('early-token')
@@ -259,7 +259,7 @@ test("the leeway extends a token's validity at both ends, including for cached t
 
 test.each([
   ['an IPv6 network', (i) => `2001:db8::${i.toString(16)}`],
-  ['the ports that a proxy names', (i) => `203.0.113.9:${1_024 + i}`],
+  ['one IP whose proxy reports varying ports', (i) => `203.0.113.9:${1_024 + i}`],
 ])('a flood from %s does not block other clients', async (_, addressOf) => {
   const { outcome } = start()
   const [forged, good] = await Promise.all([signToken(other, {}), signToken(signer, {})])

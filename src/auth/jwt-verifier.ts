@@ -14,7 +14,7 @@ import type { VerificationKey } from './verification-key.ts'
 /** The JWT library. It is imported lazily, only by programs that verify tokens. */
 type Jose = Pick<typeof Library, 'decodeProtectedHeader' | 'jwtVerify'>
 
-/** The result of a verification. */
+/** The result of verifying a token: its permissions, or the reason it was rejected. */
 export type Verdict = Grant | Denied
 
 /** The token verifier of a port or tenant. See JwtVerifier for the methods. */
@@ -54,7 +54,7 @@ const INVALID: Denied = { refused: 'invalid-token' }
 const BUSY: Denied = { refused: 'busy' }
 const THIRD_PARTY_LINK_DENIAL: Denied = {
   refused: 'invalid-token',
-  failed: { claim: 'piko.link', found: 'a link', expected: 'none in the token of an issuer' },
+  failed: { claim: 'piko.link', found: 'a link', expected: "no piko.link claim in a third-party issuer's token" },
 }
 
 /** The JWT header parameters that select a key. */
@@ -128,7 +128,7 @@ export class JwtVerifier {
     return this.cache.get(hashToken(token), this.options.keys.version) !== undefined
   }
 
-  /** Whether the key that verified the grant is still present. */
+  /** Whether the key that verified this grant's token is still among the current keys. */
   hasKey({ keyFingerprint }: Grant): boolean {
     return this.options.keys.keys.some(({ fingerprint }) => fingerprint === keyFingerprint)
   }
@@ -213,8 +213,8 @@ export class JwtVerifier {
 
   private async check(jose: Jose, { token, hash, header }: PendingToken): Promise<Verdict> {
     const { keys, onVerified } = this.options
-    // Read the version first, so that the result is not cached under keys that were rotated in
-    // during verification.
+    // Read the key version first. If the keys are rotated during verification, the result must not
+    // be cached under the new version.
     const { version } = keys
     onVerified('signature')
     for (const key of keys.candidates(header.kid, header.alg).slice(0, CANDIDATES_MAX)) {
@@ -285,7 +285,10 @@ function parseHeader(jose: Jose, token: string): Header | undefined {
   }
 }
 
-/** The library checks claims only after the signature. */
+/**
+ * Whether the error is a claim validation failure. This implies a valid signature, because the
+ * library checks the signature first.
+ */
 function isClaimError(error: unknown): error is Library.errors.JWTClaimValidationFailed {
   const code = errorCode(error)
   return code === 'ERR_JWT_CLAIM_VALIDATION_FAILED' || code === 'ERR_JWT_EXPIRED'
@@ -341,8 +344,8 @@ class VerificationLimiter {
 type ClaimExpectations = Pick<JwtVerifierOptions, 'audience' | 'issuer' | 'leewayMs'>
 
 /**
- * A token that becomes valid within this time is worth retrying, since clock skew can be this
- * large.
+ * How far in the future `nbf` may be for the rejection to be retryable. Clock skew can plausibly be
+ * this large.
  */
 const EARLY_MAX_MS = 300_000
 
@@ -370,7 +373,7 @@ function denyClaim(
     )
   }
   if (claim === 'piko' && isLink(claims)) return denied('invalid-token', value, LINK_FORM)
-  if (claim === 'piko') return denied('invalid-token', value, 'an object with lists of texts')
+  if (claim === 'piko') return denied('invalid-token', value, 'an object with arrays of strings')
   if (typeof value !== 'number') return denied('invalid-token', value, 'a number of seconds')
   const valueMs = value * 1_000
   const found = formatTime(valueMs)

@@ -39,13 +39,13 @@ test.each([
   expect(warnings()).toEqual(['upstream'])
 })
 
-test('a key used only by the admin port is not shared, even if another admin key is', () => {
+test('a key used only by the admin port does not count as shared with other ports, even if another admin key does', () => {
   const admin = new StaticKeys([hmacKey(SECRET), ecdsaKey(ec.verifier)])
   const { sharing } = sharingOf(admin, sharer(new StaticKeys([hmacKey(SECRET)])))
   expect(admin.keys.map(({ fingerprint }) => sharing.isShared(fingerprint))).toEqual([true, false])
 })
 
-test('a key becomes shared when another port uses it, and stays shared after rotation', () => {
+test('an admin key counts as shared once another port uses it, and still does after key rotation', () => {
   const own = hmacKey(SECRET)
   const source = new StaticKeys([ecdsaKey(ec.verifier)])
   const { sharing, warnings } = sharingOf(
@@ -60,7 +60,7 @@ test('a key becomes shared when another port uses it, and stays shared after rot
   expect(warnings()).toEqual(['tenant acme'])
 })
 
-test('all keys are shared when two ports load the same key set', () => {
+test('all keys count as shared between two ports that load the same key set', () => {
   const own = hmacKey(SECRET)
   const { sharing, warnings } = sharingOf(
     new StaticKeys([own]),

@@ -7,15 +7,21 @@ export interface KeySharer {
   readonly name: string
   readonly source: KeySource
   /**
-   * Whether it uses the admin port's key set. If so, all keys count as shared, even if the two
-   * copies were loaded at different times.
+   * Whether this port or tenant uses the same key set as the admin port. If so, all admin keys
+   * count as shared, even if the two copies were loaded at different times.
    */
   readonly isSameSet: boolean
-  /** Whether its keys never change, so they only need to be compared once. */
+  /**
+   * Whether this port's or tenant's keys never change. They are then compared with the admin keys
+   * only once.
+   */
   readonly isFixed?: boolean
 }
 
-/** Maximum number of remembered fingerprints. More than all ports and tenants can have at once. */
+/**
+ * Maximum number of key fingerprints kept. It exceeds the number of keys that all ports and tenants
+ * can have at once.
+ */
 const REMEMBERED_MAX = 400_000
 
 /**
@@ -25,10 +31,10 @@ const REMEMBERED_MAX = 400_000
  */
 export class KeySharing {
   private readonly admin: KeySource
-  /** The sharers whose keys can change, by name. Each issuer of a port is a separate sharer. */
+  /** The ports and tenants whose keys can change, by name. A port has one entry per issuer. */
   private readonly sharers = new Map<string, readonly KeySharer[]>()
   private readonly logger: Logger
-  /** Fingerprints of the sharers' current and past keys, newest last. */
+  /** Fingerprints of the current and past keys of the other ports and tenants, newest last. */
   private readonly fingerprints = new Set<string>()
   private isAllShared = false
   /** The sum of all key source versions at the last comparison. Versions only increase. */
@@ -65,7 +71,10 @@ export class KeySharing {
     return this.isAllShared || this.fingerprints.has(fingerprint)
   }
 
-  /** Compares the keys again if any have changed, and warns about shared keys. */
+  /**
+   * If any keys have changed, compares the admin keys with all other keys again and warns about
+   * shared ones.
+   */
   update(): void {
     let { version } = this.admin
     for (const group of this.sharers.values()) {

@@ -68,7 +68,7 @@ test.each(FILES.slice(1))(
   },
 )
 
-test('ports with the same key set URL share one instance', async () => {
+test('ports with the same JWKS URL share one key set instance', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'piko-keys-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   const file = join(folder, 'keys.json')

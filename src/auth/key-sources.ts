@@ -66,7 +66,8 @@ export class KeySources {
   private retain(source: KeySource): KeySource {
     const refCount = this.refCounts.get(source) ?? 0
     this.refCounts.set(source, refCount + 1)
-    // This cannot reject, because tenants created at run time cannot refer to files.
+    // `start` only rejects for a missing file, and tenants created at run time cannot refer to
+    // files.
     if (refCount === 0 && this.hasStarted) void source.start()
     return source
   }

@@ -10,9 +10,12 @@ import type { RevokedTokens } from './revoked-tokens.ts'
 
 /** The identity of an admitted request or listener. */
 export interface Identity {
-  /** Undefined on a port without authentication, where everything is allowed. */
+  /**
+   * The token's permissions. Undefined on a port without authentication, where everything is
+   * allowed.
+   */
   readonly grant: Grant | undefined
-  /** Empty if there is no tenant. */
+  /** The caller's tenant id, or empty if it has no tenant. */
   readonly tenantId: string
   /** The header that carried the token. It must not be forwarded. */
   readonly field: TokenHeader | undefined
@@ -24,7 +27,7 @@ export type RefusalCounts = Family<Counter>
 export interface PortGateOptions {
   /** The value of the metric's `port` label, e.g. `upstream`. */
   readonly port: string
-  /** Undefined if no token is required. */
+  /** Verifies tokens with the port's keys. Undefined if the port requires no token. */
   readonly verifier: TokenVerifier | undefined
   /** The verifiers by tenant id, which change at run time. Undefined if the port has no tenants. */
   readonly tenants?: ReadonlyMap<string, TokenVerifier>
@@ -33,7 +36,8 @@ export interface PortGateOptions {
   /** Whether tenants can be replicated to this node from its peers. */
   readonly replicatesTenants?: boolean
   /**
-   * Whether every caller must belong to a tenant. If not, `verifier` handles callers without one.
+   * Whether every caller must belong to a tenant. If false, callers without a tenant are verified
+   * with the port's keys.
    */
   readonly requiresTenant?: boolean
   readonly refusals: RefusalCounts
@@ -45,7 +49,10 @@ export interface PortGateOptions {
   readonly expiryExemptTenants?: ReadonlySet<string>
 }
 
-/** Each port logs failures of a given claim at most once per interval, whatever clients send. */
+/**
+ * Minimum interval between log messages about the same invalid claim on one port, so that clients
+ * cannot flood the log.
+ */
 const CLAIM_LOG_INTERVAL_MS = 10_000
 /** Claim values are truncated to this length in logs. */
 const LOGGED_VALUE_LENGTH_MAX = 200
@@ -191,7 +198,7 @@ function toIdentity(
  */
 export function denyIfLink(outcome: Identity | Denied): Identity | Denied {
   if ('refused' in outcome || outcome.grant?.link === undefined) return outcome
-  return denyMisusedLink(outcome.grant, 'none in a bearer token')
+  return denyMisusedLink(outcome.grant, 'no piko.link claim in a bearer token')
 }
 
 /** Calls `use` with the value: synchronously, or once it resolves if it is a promise. */

@@ -59,8 +59,8 @@ export class ProxyGate {
 
   /**
    * Authenticates a request. Returns synchronously if no verification is needed or the token is
-   * cached, and never rejects. A denial is only counted once `refuse` is called, because an access
-   * rule may still admit the request by another method.
+   * cached, and never rejects. Denials are not counted until `refuse` is called, because an access
+   * rule may still admit the request by another authentication method.
    */
   examine(credentials: Credentials, host: string): Identity | Denied | Promise<Identity | Denied> {
     return whenResolved(this.decide(credentials, host), (outcome) =>
@@ -68,7 +68,10 @@ export class ProxyGate {
     )
   }
 
-  /** Like `examine`, but only accepts a share link token for this host and the host's tenant. */
+  /**
+   * Authenticates a request with a share link token, which must be for this host and the host's
+   * tenant. Otherwise behaves like `authenticate`.
+   */
   examineLink(credentials: Credentials, host: string): ReturnType<ProxyGate['examine']> {
     return whenResolved(this.decide(credentials, host), (outcome): Identity | Denied => {
       if ('refused' in outcome) return outcome
@@ -97,7 +100,7 @@ export class ProxyGate {
   }
 
   /**
-   * Rechecks an earlier result of `examine`, since the token may have been revoked or the share
+   * Rechecks an earlier authentication result, since the token may have been revoked or the share
    * link may have expired.
    */
   recheck(outcome: Identity | Denied): Identity | Denied {
@@ -127,7 +130,8 @@ export class ProxyGate {
       )
     }
     const tenantCredentials = { token, tenantId, field, address }
-    // If the port's verifier has the token cached, skip trying the tenant's keys on every request.
+    // If the token is already cached as verified with the port's keys, skip the tenant's keys. This
+    // avoids a failed signature check on every request.
     if (verifier.isCached(token)) return this.verifyWithPortKeys(verifier, tenantCredentials)
     return whenResolved(tenantVerifier.verify(token, address), (verdict) => {
       const shouldTryPortKeys = 'refused' in verdict && FALLBACK_REASONS.has(verdict.refused)

@@ -13,7 +13,7 @@ function revoked(revocation: Revocation, scope = {}): RevokedTokens {
 
 const grant = (claims: Partial<Grant>) => claims as Grant
 
-test('RevokedTokens: revoking an id affects that one token, regardless of when it was issued', () => {
+test('RevokedTokens: revoking a token ID affects only that token, regardless of when it was issued', () => {
   const tokens = revoked({ claim: 'jti', value: 'a', tenantId: '' })
   expect(tokens.has(grant({ tokenId: 'a', issuedAtMs: NOW + 9 }), '', NOW)).toBe(true)
   expect(tokens.has(grant({ tokenId: 'b', subject: 'a' }), '', NOW)).toBe(false)

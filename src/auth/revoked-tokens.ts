@@ -1,11 +1,11 @@
 import { lowercaseEmail } from './claims.ts'
 
-/** The revocable identity of a token, or of a caller that authenticated by another method. */
+/** The attributes by which a token, or a caller authenticated by another method, can be revoked. */
 export interface Revocable {
   readonly subject?: string | undefined
   /** The name shown to services and in logs, if it differs from the subject. */
   readonly name?: string | undefined
-  /** Only set if the email address is verified. */
+  /** The caller's email address, if it is verified. */
   readonly email?: string | undefined
   /** Additional, unverified names. Revoking any of them revokes this identity. */
   readonly aliases?: readonly string[] | undefined
@@ -34,8 +34,8 @@ interface RevocationPeriod {
  */
 export class RevokedTokens {
   /**
-   * Indexed by normalized key, then by exact key, because several revocations of one email address
-   * may differ only in case.
+   * Revocations by normalized key, then by exact key. Several revocations of one email address may
+   * differ only in case.
    */
   private readonly periods = new Map<string, Map<string, RevocationPeriod>>()
 

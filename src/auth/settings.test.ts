@@ -24,16 +24,20 @@ const WITH_PASSWORD = 'https://me:hunter2@id.example/keys'
 
 test.each([
   [
-    'a key beside a key set',
+    'both a key and a key set',
     ['hmac-secret-key=hunter2', 'jwks.endpoint=https://id.example'],
     'no other verification key can be set when JWKS.Endpoint is set',
   ],
   ['claims without a key', ['audience=piko'], 'missing verification key'],
   ['required endpoints without a key', ['require-endpoints'], 'missing verification key'],
   ['a private key', [`rsa-public-key=${PRIVATE}`], 'parse rsa public key: it is a private key'],
-  ['no key', ['ecdsa-public-key=hunter2'], 'parse ecdsa public key: it is not a public key in PEM'],
   [
-    'a key of the other kind',
+    'a value that is not a key',
+    ['ecdsa-public-key=hunter2'],
+    'parse ecdsa public key: it is not a public key in PEM',
+  ],
+  [
+    'a key of the wrong type',
     [`rsa-public-key=${ecKey}`],
     'parse rsa public key: it is a key for ec',
   ],
@@ -43,7 +47,7 @@ test.each([
     'unsupported scheme: ftp',
   ],
   ['a password in a URL', [`jwks.endpoint=${WITH_PASSWORD}`], 'endpoint cannot hold a password'],
-])('%s is an error that does not reveal secrets', (_name, settings, expected) => {
+])('%s is rejected with an error that does not reveal secrets', (_name, settings, expected) => {
   let said = ''
   try {
     load(...settings.map((setting) => `--auth.${setting}`))

@@ -92,7 +92,8 @@ const authFields = {
     max: '10m',
     help:
       'Allowed clock skew: a token is accepted for this long before its nbf and after its ' +
-      'exp. Also applies to the login and oauth provider; ID tokens get at least 30s.',
+        'exp. Also applies to tokens from the login and OAuth provider; ID tokens get at least ' +
+        '30s.',
   }),
   requireEndpoints: flag({
     ifEmpty: 'deliberate',
@@ -193,10 +194,10 @@ export function* validateTenants(tenants: readonly TenantConfig[]): Generator<Di
   const [seenIds, seenDomains] = [new Set<string>(), new Set<string>()]
   for (const tenant of tenants) {
     const { id } = tenant
-    if (seenIds.has(id)) yield { at: 'tenants', text: `${id} is defined twice` }
+    if (seenIds.has(id)) yield { at: 'tenants', text: `tenant ${id} is defined twice` }
     seenIds.add(id)
     for (const name of getTenantDomains(tenant)) {
-      if (seenDomains.has(name)) yield { at: 'tenants', text: `${name} is defined twice` }
+      if (seenDomains.has(name)) yield { at: 'tenants', text: `domain ${name} is defined twice` }
       seenDomains.add(name)
     }
     const malformed = validateTenantDomains(tenant)
@@ -226,7 +227,7 @@ export function isAuthEnabled(auth: AuthConfig): boolean {
   return hasOwnKeys(auth) || auth.issuers.length > 0
 }
 
-/** Whether any keys are configured other than those of `issuers`. */
+/** Whether the auth section configures keys directly, as opposed to only through `issuers`. */
 export function hasOwnKeys({ hmacSecretKey, rsaPublicKey, ecdsaPublicKey, jwks }: AuthConfig) {
   return hmacSecretKey.isSet || [rsaPublicKey, ecdsaPublicKey, jwks.endpoint].some(isNonEmpty)
 }
@@ -247,7 +248,8 @@ function* validateAuth(auth: AuthConfig): Generator<Diagnostic> {
   }
   if (!hasOwnKeys(auth) && needsKey) yield 'missing verification key'
   yield* validateIssuers(auth.issuers, issuer)
-  // These are not field-level checks, because those quote the value, which may be a private key.
+  // Validate the keys here rather than per field. Field errors quote the value, which could be a
+  // private key.
   yield* validatePublicKeys('rsa', rsaPublicKey, rsaKeys)
   yield* validatePublicKeys('ecdsa', ecdsaPublicKey, ecdsaKeys)
 }

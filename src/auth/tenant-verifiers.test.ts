@@ -15,7 +15,8 @@ test.each([
   ['acme', 'globex'],
   ['globex', 'acme'],
 ])(
-  'TenantVerifiers: the lowest id wins a contested domain when added in the order %s, %s',
+  'TenantVerifiers: when two tenants claim a domain, the lowest tenant ID wins (added in the ' +
+    'order %s, %s)',
   (...ids) => {
     const tenants = new TenantVerifiers(FACTORY, [])
     for (const id of ids) tenants.set(id, tenantOf(id, 'Shop.example.com'))
@@ -27,7 +28,7 @@ test.each([
   },
 )
 
-test('TenantVerifiers: a tenant from the configuration file keeps its domain', () => {
+test('TenantVerifiers: a tenant from the configuration file wins a conflict over its domain', () => {
   const tenants = new TenantVerifiers(FACTORY, [tenantOf('globex', 'shop.example.com')])
   tenants.set('acme', tenantOf('acme', 'shop.example.com'))
   expect(tenants.domains.get('shop.example.com')).toBe('globex')

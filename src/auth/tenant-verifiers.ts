@@ -3,7 +3,7 @@ import { type AuthConfig, type TenantConfig, getTenantDomains } from './settings
 
 export interface VerifierFactory {
   open(auth: AuthConfig): TokenVerifier
-  /** Releases the verifier that was opened for these settings. */
+  /** Releases the verifier that `open` created for this auth section. */
   close(auth: AuthConfig): void
 }
 
@@ -21,8 +21,8 @@ export class TenantVerifiers {
   private readonly staticTenants: ReadonlySet<string>
   private readonly tenants = new Map<string, TenantConfig>()
   /**
-   * All tenants that list each domain. Tenants created on different sides of a network partition
-   * can have the same domain.
+   * Maps each domain to the ids of all tenants that list it. There can be several if they were
+   * created on different sides of a network partition.
    */
   private readonly claimantsByDomain = new Map<string, readonly string[]>()
   /** Whether tenants exist or have ever existed. */
@@ -38,9 +38,7 @@ export class TenantVerifiers {
     return this.tenants.values()
   }
 
-  /**
-   * Returns the tenants that list the domain, which must be normalized as by `getTenantDomains`.
-   */
+  /** Returns the ids of the tenants that list the domain. The domain must already be normalized. */
   getDomainClaimants(domain: string): readonly string[] {
     return this.claimantsByDomain.get(domain) ?? []
   }
@@ -74,8 +72,8 @@ export class TenantVerifiers {
   }
 
   /**
-   * Assigns the domain deterministically, so that all nodes agree: a tenant from the configuration
-   * file wins, otherwise the lowest id.
+   * Stores the tenants that list a domain, and picks its owner deterministically so that all nodes
+   * agree. A tenant from the configuration file wins; otherwise the lowest id does.
    */
   private setClaimants(name: string, ids: readonly string[]): void {
     const owner = ids.find((id) => this.staticTenants.has(id)) ?? ids.toSorted()[0]

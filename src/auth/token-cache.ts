@@ -12,7 +12,7 @@ interface Entry {
  * signature check. It stores only hashes, never the tokens themselves.
  */
 export class TokenCache {
-  /** Ordered from least to most recently used. */
+  /** Cache entries by token hash, ordered from least to most recently used. */
   private readonly entries: BoundedMap<string, Entry>
 
   constructor(entriesMax: number) {

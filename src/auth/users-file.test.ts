@@ -10,12 +10,12 @@ test('parses users, ignoring comments and blank lines, with any line ending', ()
 
 test.each([
   ['MD5', HTPASSWD.old],
-  ['clear text', 'eve:hunter2'],
+  ['a plaintext password', 'eve:hunter2'],
   ['no hash', 'hunter2'],
   ['no name', HTPASSWD.ann.slice(3)],
-  ['a cut hash', HTPASSWD.ann.slice(0, -1)],
-  ['a cost of hours', HTPASSWD.ann.replace('$05$', '$31$')],
-  ['a user twice', HTPASSWD.ann.replace('ann', 'bob')],
+  ['a truncated hash', HTPASSWD.ann.slice(0, -1)],
+  ['an excessive bcrypt cost', HTPASSWD.ann.replace('$05$', '$31$')],
+  ['a duplicate user', HTPASSWD.ann.replace('ann', 'bob')],
 ])('a line with %s is skipped and reported by line number only', (_, line) => {
   const { hashes, errors } = parseUsers(`${HTPASSWD.bob}\n${line}\n`)
   expect([...(hashes ?? [])].map((user) => user.join(':'))).toEqual([HTPASSWD.bob])

@@ -14,12 +14,12 @@ const certificate = readFileSync(authority.issue().cert, 'utf8')
 test.each([
   ['two keys', one + two, [one, two]],
   ['a key and a certificate', `old\n${one}\nnew\n${certificate}`, [one, certificate]],
-  ['a chain, whose authority signs no tokens', certificate + authority.pem, [certificate]],
-  ['a certificate that signed itself', authority.pem, [authority.pem]],
+  ['a chain, ignoring the CA key', certificate + authority.pem, [certificate]],
+  ['a self-signed certificate', authority.pem, [authority.pem]],
   ['a key in a comment', one.replace(/^(?=.)/gm, '# ') + two, [two]],
   ['a byte order mark and quotes', `\ufeff"${one}"`, [one]],
-  ['line ends that became blanks', one.replaceAll('\n', ' '), [one]],
-  ['line ends that became \\n', one.replaceAll('\n', String.raw`\n`), [one]],
+  ['newlines replaced with spaces', one.replaceAll('\n', ' '), [one]],
+  ['newlines escaped as \\n', one.replaceAll('\n', String.raw`\n`), [one]],
 ])('ecdsaKeys: reads %s', (_name, text, keys) => {
   const fingerprints = keys.map((pem) => ecdsaKey(pem).fingerprint)
   expect(ecdsaKeys(text).map(({ fingerprint }) => fingerprint)).toEqual(fingerprints)
@@ -36,7 +36,7 @@ test.each([
   ['PEM without its first and last line', one.replace(/-----.*/g, '')],
   ['a certificate in base64', new X509Certificate(certificate).raw.toString('base64')],
   ['a key set', JSON.stringify({ keys: [createPublicKey(one).export({ format: 'jwk' })] })],
-  ['the form of SSH', 'ssh-ed25519 AAAAC3NzaC1lZDI1NTE5 me@here'],
+  ['an SSH key', 'ssh-ed25519 AAAAC3NzaC1lZDI1NTE5 me@here'],
 ])('hmacKey: a public key as %s is rejected', (_name, text) => {
   expect(() => hmacKey(text)).toThrow('is a public key')
 })

@@ -19,7 +19,7 @@ export interface VerificationKey {
   readonly fingerprint: string
 }
 
-/** Shorter keys are insecure, and jose rejects them (RFC 7518 §3.3). */
+/** Minimum RSA key size. Shorter keys are insecure, and jose rejects them (RFC 7518 §3.3). */
 const RSA_BITS_MIN = 2_048
 
 const KEYS_MAX = 100
@@ -117,14 +117,14 @@ export function parseJwk(jwk: JsonWebKey): VerificationKey | UnusableKey | undef
   if (use !== undefined && use !== 'sig') return undefined
   if (Array.isArray(operations) && !operations.includes('verify')) return undefined
   const key = importJwk(jwk)
-  if (key === undefined) return { unusable: 'it is malformed, or of an unknown kind' }
+  if (key === undefined) return { unusable: 'malformed key or unsupported key type' }
   const tooShort = checkKeyLength(key)
   if (tooShort !== undefined) return { unusable: tooShort }
   const supported = getKeyAlgorithms(key)
-  if (supported.length === 0) return { unusable: 'no algorithm is known for it' }
+  if (supported.length === 0) return { unusable: 'no supported algorithm for this key type' }
   const algorithms =
     typeof jwk['alg'] === 'string' ? supported.filter(equalTo(jwk['alg'])) : supported
-  if (algorithms.length === 0) return { unusable: 'its alg is not one that it can be used with' }
+  if (algorithms.length === 0) return { unusable: 'the "alg" parameter does not match the key type' }
   return createVerificationKey(key, algorithms, typeof kid === 'string' ? kid : undefined)
 }
 
@@ -148,15 +148,15 @@ function importJwk(jwk: JsonWebKey): KeyObject | undefined {
 }
 
 /**
- * Returns an error if the key is too short for the library, which also fails on an empty secret.
- * The minimum length of non-empty secrets is configurable (`auth.min_key_bytes`).
+ * Returns an error message for a short RSA key or an empty secret, which the JWT library cannot
+ * use. The minimum length of non-empty secrets is checked separately (`auth.min_key_bytes`).
  */
 function checkKeyLength(key: KeyObject): string | undefined {
   const { symmetricKeySize, asymmetricKeyType, asymmetricKeyDetails } = key
-  if (symmetricKeySize === 0) return 'it is empty'
+  if (symmetricKeySize === 0) return 'the key is empty'
   const { modulusLength = 0 } = asymmetricKeyDetails ?? {}
   return asymmetricKeyType === 'rsa' && modulusLength < RSA_BITS_MIN
-    ? `${modulusLength} bits are too few, ${RSA_BITS_MIN} is the least`
+    ? `the RSA key has ${modulusLength} bits, but must have at least ${RSA_BITS_MIN}`
     : undefined
 }
 

@@ -7,7 +7,7 @@ import type { PooledSocket, PooledSocketHandler } from '../net/pool/pooled-socke
 import type { SocketPool } from '../net/pool/socket-pool.ts'
 import { errorCode } from '../std/errors.ts'
 
-/** Callbacks through which a benchmark client gets work and reports results. */
+/** Callbacks that supply a benchmark client with requests and receive the results. */
 export interface BenchClientEvents {
   /** Returns the endpoint id for the next request, or undefined if no requests remain. */
   readonly next: () => string | undefined
@@ -18,7 +18,7 @@ export interface BenchClientEvents {
    * `ECONNREFUSED`.
    */
   readonly failed: (kind: string) => void
-  /** Called once `next` returns undefined. No other callback follows. */
+  /** Called once no requests remain. This is the last callback. */
   readonly finished: () => void
 }
 
@@ -115,7 +115,8 @@ export class BenchClient implements PooledSocketHandler, ResponseHandler {
     if (this.status !== 200) this.options.failed(`status ${this.status}`)
     else if (this.bodyBytes !== this.options.size) this.options.failed('wrong length')
     else this.options.succeeded(performance.now() - this.sentAtMs)
-    // Defer the next request, because it replaces the reader, which is still inside `push`.
+    // Defer the next request: sending it replaces the response reader, whose `push` call is still
+    // on the stack.
     setImmediate(() => this.send())
   }
 

@@ -28,7 +28,7 @@ export class BenchUpstream implements ListenerTunnelHandler {
     this.rejectReady = reject
   })
 
-  /** `response` is the raw HTTP response, including head and body. */
+  /** Creates an upstream that always sends `response`, a raw HTTP response with head and body. */
   constructor(options: ListenerTunnelOptions, response: Uint8Array, logger: Logger) {
     this.tunnel = new ListenerTunnel(options, this)
     this.response = response

@@ -130,7 +130,7 @@ test('HttpBench: sends the configured number of requests and counts the successe
   expect(new Set(piko.bodies)).toEqual(new Set(['x'.repeat(300)]))
 })
 
-test('HttpBench: every endpoint has an upstream', async () => {
+test('HttpBench: starts an upstream for every endpoint', async () => {
   const few = await start('--requests=1', '--clients=1', '--endpoints=3', '--upstreams=2')
   await few.bench.run(never)
   expect([...few.piko.conns.keys()].sort()).toEqual(['bench-0', 'bench-1'])

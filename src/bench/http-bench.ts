@@ -17,8 +17,10 @@ import type { BenchHttpConfig } from './settings.ts'
 import { BenchStats } from './bench-stats.ts'
 
 /**
- * `upstreams`: the upstreams could not connect. `endpoints`: the upstreams connected, but requests
- * do not reach them.
+ * Why a benchmark could not start:
+ *
+ * - `upstreams`: the upstreams failed to connect.
+ * - `endpoints`: the upstreams connected, but requests are not reaching them.
  */
 export type BenchErrorCode = 'upstreams' | 'endpoints'
 
@@ -26,7 +28,10 @@ export class BenchError extends CodedError<BenchErrorCode> {
   override readonly name = 'BenchError'
 }
 
-/** Longer than the server's timeouts, so that the client sees the server's error response. */
+/**
+ * Client request timeout. It exceeds the server's timeouts, so the client sees the server's error
+ * response instead of timing out first.
+ */
 const REQUEST_TIMEOUT_MS = 60_000
 const KEEP_ALIVE_MS = 30_000
 const HEAD_BYTES_MAX = 64 * 1024
@@ -92,14 +97,14 @@ export class HttpBench {
     const connected = Promise.all(this.upstreams.map(async ({ ready }) => ready))
     await withTimeout(connected, timeoutMs).catch((timeoutError: unknown) => {
       const cause = this.upstreams.find(({ lastReason }) => lastReason)?.lastReason ?? timeoutError
-      throw new BenchError('upstreams', 'the upstreams cannot connect', { cause })
+      throw new BenchError('upstreams', 'the upstreams cannot connect to the server', { cause })
     })
     // In a cluster, it takes a moment for gossip to propagate every endpoint to every node.
     const probes = this.endpointIds.map(async (endpointId) => {
       return retryUntilSuccess(async () => this.probe(endpointId), deadlineMs)
     })
     await Promise.all(probes).catch((cause: unknown) => {
-      throw new BenchError('endpoints', 'requests do not reach the upstreams', { cause })
+      throw new BenchError('endpoints', 'requests are not reaching the upstreams', { cause })
     })
   }
 

@@ -55,7 +55,7 @@ export const benchHttpConfig = section({
   }),
   http2: flag({
     default: false,
-    help: 'Whether clients use HTTP/2, in which case they share connections.',
+    help: 'Whether clients use HTTP/2. HTTP/2 clients share connections.',
   }),
   output: choice(['text', 'json'], { default: 'text', help: 'Output format of the report.' }),
   connect: connectSection,

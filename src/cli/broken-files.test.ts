@@ -80,7 +80,7 @@ piko.yaml:1:1: unknown key "colour"
 proxy: { timeout: 1s }
 proxy: { timeout: 2s }
 =>
-piko.yaml:2:1: key "proxy" is written twice
+piko.yaml:2:1: duplicate key "proxy"
     2 | proxy: { timeout: 2s }
       | ^^^^^
 
@@ -172,7 +172,7 @@ proxy: { bind_addr: '' }
 piko.yaml:1:21: proxy: missing bind addr
     1 | proxy: { bind_addr: '' }
       |                     ^^
-  allowed: host:port, as in 10.0.0.1:8000, or :port for every address of the host
+  allowed: host:port, as in 10.0.0.1:8000, or :port for all interfaces
 
 ## server: an address without a port
 upstream: { bind_addr: 10.0.0.1 }
@@ -180,7 +180,7 @@ upstream: { bind_addr: 10.0.0.1 }
 piko.yaml:1:24: upstream: bind addr is not an address
     1 | upstream: { bind_addr: 10.0.0.1 }
       |                        ^^^^^^^^
-  allowed: host:port, as in 10.0.0.1:8000, or :port for every address of the host
+  allowed: host:port, as in 10.0.0.1:8000, or :port for all interfaces
 
 ## server: a port out of range
 admin: { bind_addr: ':70000' }
@@ -188,7 +188,7 @@ admin: { bind_addr: ':70000' }
 piko.yaml:1:21: admin: bind addr is not an address
     1 | admin: { bind_addr: ':70000' }
       |                     ^^^^^^^^
-  allowed: host:port, as in 10.0.0.1:8000, or :port for every address of the host
+  allowed: host:port, as in 10.0.0.1:8000, or :port for all interfaces
 
 ## server: a URL for an address
 proxy: { bind_addr: 'http://localhost:8000' }
@@ -196,7 +196,7 @@ proxy: { bind_addr: 'http://localhost:8000' }
 piko.yaml:1:21: proxy: bind addr is not an address
     1 | proxy: { bind_addr: 'http://localhost:8000' }
       |                     ^^^^^^^^^^^^^^^^^^^^^^^
-  allowed: host:port, as in 10.0.0.1:8000, or :port for every address of the host
+  allowed: host:port, as in 10.0.0.1:8000, or :port for all interfaces
 
 ## server: an invalid size
 proxy: { http: { max_header_bytes: large } }
@@ -275,21 +275,21 @@ piko.yaml:3:5: proxy: access_log: request_headers: cannot define both allow list
 ## server: a certificate without a key
 proxy: { tls: { cert: /a.pem } }
 =>
-piko.yaml:1:17: proxy: tls: missing key
+piko.yaml:1:17: proxy: tls: missing key: "cert" is set, but "key" is not
     1 | proxy: { tls: { cert: …
       |                 ^^^^
 
 ## server: a key without a certificate
 upstream: { tls: { key: /a.key } }
 =>
-piko.yaml:1:20: upstream: tls: missing cert
+piko.yaml:1:20: upstream: tls: missing cert: "key" is set, but "cert" is not
     1 | upstream: { tls: { key: …
       |                    ^^^
 
 ## server: client CAs without a certificate
 admin: { tls: { client_cas: /ca.pem } }
 =>
-piko.yaml:1:17: admin: tls: missing cert
+piko.yaml:1:17: admin: tls: missing cert: "client_cas" requires "cert"
     1 | admin: { tls: { client_cas: …
       |                 ^^^^^^^^^^
 
@@ -299,7 +299,7 @@ proxy: { trusted_proxies: [10.0.0.0/99] }
 piko.yaml:1:28: proxy: not an address or a network
     1 | proxy: { trusted_proxies: [10.0.0.0/99] }
       |                            ^^^^^^^^^^^
-  allowed: a text
+  allowed: a string
 
 ## server: a secret set both inline and by file
 cluster: { secret: hunter2-and-twenty-five-bytes-more, secret_file: /run/secret }
@@ -310,7 +310,7 @@ piko.yaml:1:69: cluster: secret and secret_file cannot both be set
 ## server: a missing secret file
 cluster: { secret_file: /nowhere/secret }
 =>
-piko.yaml:1:25: cluster: secret file cannot be read: there is no such file
+piko.yaml:1:25: cluster: secret file cannot be read: no such file
     1 | cluster: { secret_file: /nowhere/secret }
       |                         ^^^^^^^^^^^^^^^
 
@@ -367,7 +367,7 @@ piko.yaml:1:18: cluster: join must be a list
     1 | cluster: { join: { a: b } }
       |                  ^^^^^^^^
   found: a section
-  allowed: items that begin with "- "
+  allowed: a YAML list, with each item starting with "- "
 
 ## server: a list within a list
 cluster: { join: [[a]] }
@@ -376,12 +376,12 @@ piko.yaml:1:19: cluster: join must be a list of single values
     1 | cluster: { join: [[a]] }
       |                   ^^^
   found: a list
-  allowed: a host or host:port, as in piko.internal or 10.0.0.1:8003
+  allowed: a host or host:port, such as piko.internal or 10.0.0.1:8003
 
 ## server: a list as the root
 - proxy
 =>
-piko.yaml:1:1: the file must be made of keys and values
+piko.yaml:1:1: the file must be a map of keys and values
     1 | ***
       | ^^^
   found: a list
@@ -390,7 +390,7 @@ piko.yaml:1:1: the file must be made of keys and values
 ## server: a string as the root
 proxy
 =>
-piko.yaml:1:1: the file must be made of keys and values
+piko.yaml:1:1: the file must be a map of keys and values
     1 | ***
       | ^^^
   found: a single value
@@ -410,7 +410,7 @@ proxy: { timeout: 1s }
 ---
 proxy: { timeout: 2s }
 =>
-piko.yaml:2:1: the file holds more than one YAML document
+piko.yaml:2:1: the file contains more than one YAML document
     2 | ---
       | ^
 
@@ -418,7 +418,7 @@ piko.yaml:2:1: the file holds more than one YAML document
 proxy:
 \ttimeout: 1s
 =>
-piko.yaml:2:1: a tab is used as indentation; YAML takes spaces only
+piko.yaml:2:1: a tab is used as indentation, but YAML only allows spaces
     2 |  timeout: 1s
       | ^
 
@@ -450,14 +450,14 @@ proxy:
     timeout: 1s
   bind_addr: :8000
 =>
-piko.yaml:3:1: this key is indented differently from its neighbours
+piko.yaml:3:1: this key is indented differently from its siblings
     3 |   bind_addr: :8000
       | ^
 
 ## server: an alias without an anchor
 proxy: *base
 =>
-piko.yaml:1:8: alias *base has no anchor &base before it
+piko.yaml:1:8: alias *base has no preceding anchor &base
     1 | proxy: *base
       |        ^^^^^
 
@@ -472,7 +472,7 @@ piko.yaml:2:9: alias *p contains itself
 ## server: a tag
 proxy: { timeout: !!js/function 'x' }
 =>
-piko.yaml:1:33: tag !!js/function has no meaning here
+piko.yaml:1:33: YAML tag !!js/function is not supported
     1 | proxy: { timeout: !!js/function 'x' }
       |                                 ^^^
 
@@ -485,7 +485,7 @@ piko.yaml:1:33: proxy: timeout is not a duration
 ? [a, b]
 : c
 =>
-piko.yaml:1:3: a key must be a name
+piko.yaml:1:3: a key must be a non-empty string
     1 | ? [a, b]
       |   ^^^^^^
 
@@ -558,7 +558,7 @@ piko.yaml:1:12: listeners must be a list
     1 | listeners: ***
       |            ^^^
   found: a section
-  allowed: items that begin with "- "
+  allowed: a YAML list, with each item starting with "- "
 
 ## agent: a URL without a scheme
 listeners: [{ endpoint_id: a, addr: 1 }]
@@ -646,7 +646,7 @@ upstream:
     - { id: a, auth: { hmac_secret_key: hunter2 } }
     - { id: a, auth: { hmac_secret_key: hunter2 } }
 =>
-piko.yaml:2:3: upstream: a is defined twice
+piko.yaml:2:3: upstream: tenant a is defined twice
     2 |   tenants: …
       |   ^^^^^^^
 
@@ -692,10 +692,10 @@ piko.yaml:1:10: proxy: auth: missing verification key
 ## server: TLS that is turned on without a certificate
 proxy: { tls: { enabled: true } }
 =>
-piko.yaml:1:17: proxy: tls: enabled is deprecated: cert turns TLS on
+piko.yaml:1:17: proxy: tls: enabled is deprecated: TLS is enabled by setting cert
     1 | proxy: { tls: { enabled: …
       |                 ^^^^^^^
-piko.yaml:1:17: proxy: tls: missing cert
+piko.yaml:1:17: proxy: tls: missing cert: "enabled" is true, but "cert" is not set
     1 | proxy: { tls: { enabled: …
       |                 ^^^^^^^
 
@@ -757,7 +757,7 @@ ports: [{ addr: a:b:c, endpoint_id: a }]
 piko.yaml:1:17: ports[0]: invalid addr
     1 | ports: [{ addr: a:b:c, endpoint_id: a }]
       |                 ^^^^^
-  allowed: a port (7000, on this machine only) or host:port
+  allowed: a port (such as 7000, bound to loopback) or host:port
 `
 
 const cases = transcript
@@ -769,7 +769,7 @@ const cases = transcript
     return { program: program as keyof typeof COMMANDS, title, yaml, message }
   })
 
-test('broken files: every case in the transcript is found', () => {
+test('the fixture of broken config files yields at least 60 test cases', () => {
   expect(cases.length).toBeGreaterThanOrEqual(60)
 })
 
@@ -781,10 +781,10 @@ test.each(cases)('$program: $title', async ({ program, yaml, message }) => {
 })
 
 test.each([
-  ['a folder', '/', '/: the file cannot be read: it is a directory'],
-  ['nothing', '/nowhere.yaml', '/nowhere.yaml: the file cannot be read: there is no such file'],
-  ['a device of bytes', process.execPath, `${process.execPath}: the file is larger than 1 MiB`],
-])('the path of %s', async (_title, path, message) => {
+  ['a directory', '/', '/: the file cannot be read: it is a directory'],
+  ['a missing file', '/nowhere.yaml', '/nowhere.yaml: the file cannot be read: no such file'],
+  ['a large binary file', process.execPath, `${process.execPath}: the file is larger than 1 MiB`],
+])('the server exits with code 2 and explains the error if --config.path points to %s', async (_title, path, message) => {
   let said = ''
   const context = { env: {}, print: () => {}, warn: (text: string) => void (said += text) }
   expect(await run(['server', '--config.path', path], context)).toBe(2)

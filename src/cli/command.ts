@@ -7,7 +7,9 @@ import type { ConfigOf, Section } from '../config/schema/section.ts'
 import { MASK, maskUrls } from '../std/mask-url.ts'
 import { checkArguments } from './usage.ts'
 
-/** The process facilities that a command may use. */
+/**
+ * A command's access to its process: environment variables, output streams and terminal properties.
+ */
 export interface CommandContext {
   readonly env: Environment
   /** Writes to standard output. */
@@ -16,7 +18,7 @@ export interface CommandContext {
   warn(text: string): void
   /** Resolves when the reader closes standard output. */
   readonly outputClosed?: Promise<void>
-  /** Whether `print` and `warn` output may use colors. Defaults to no colors. */
+  /** Whether colors may be used on stdout (`print`) and stderr (`warn`). Defaults to no colors. */
   readonly colors?: { readonly print: boolean; readonly warn: boolean }
   /** The terminal width of standard output. Undefined if it is not a terminal. */
   readonly columns?: number | undefined
@@ -28,7 +30,10 @@ export interface CommandContext {
 export interface Command {
   /** The words that invoke the command, e.g. `['agent', 'http']`. */
   readonly words: readonly string[]
-  /** Alternative invocations. A group's help also lists the aliases that belong to the group. */
+  /**
+   * Alternative names for the command. An alias is also listed in the help of the command group
+   * that it starts with.
+   */
   readonly aliases?: readonly (readonly string[])[]
   /** The positional arguments, e.g. `<endpoint> <addr>`. Optional ones are in brackets. */
   readonly arguments: string

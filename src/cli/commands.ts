@@ -2,10 +2,11 @@ import type { Command } from './command.ts'
 import { beginsWith } from './find-command.ts'
 
 /**
- * A lazily loaded module of commands, with the prefixes that its commands and aliases start with.
+ * A lazily imported module of commands, paired with the leading words of its command names and
+ * aliases.
  */
 type CommandModule = readonly [
-  beginnings: readonly string[],
+  prefixes: readonly string[],
   load: () => Promise<{ readonly COMMANDS: readonly Command[] }>,
 ]
 

@@ -65,7 +65,7 @@ test('PIKO_ADMIN_TOKEN is read by all commands that call the admin port, and by 
   }
 })
 
-test('the health command ignores the variables and checks the local program', () => {
+test('the health command ignores the PIKO_* connection variables and checks the local process', () => {
   const { server, token } = loadConfig(healthConfig, { env: { ...CONNECT, ...ADMIN } })
   expect([server.url, token.isSet]).toEqual(['', false])
 })
@@ -79,7 +79,7 @@ test('flags and files take precedence over environment variables', () => {
   expect(agent(CONNECT, [], yaml)).toEqual(['http://other.test', 'own'])
 })
 
-test("if PIKO_URL is set, the token is only sent to that URL's port", () => {
+test("if PIKO_URL is set, the token from the environment is only sent to that URL's port", () => {
   for (const url of ['https://other.test:8001', 'https://piko.test', 'http://piko.test:8001']) {
     const argv = [`--connect.url=${url}`]
     expect(agent(CONNECT, argv)).toEqual([url, '', expect.stringContaining('PIKO_TOKEN is not')])

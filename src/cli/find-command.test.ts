@@ -42,7 +42,7 @@ test.each(['', 'agent', 'status', 'status cluster', 'server status', 'server sta
   },
 )
 
-test('a group that is also an alias resolves to the aliased command', () => {
+test('a command group name that is also an alias resolves to the aliased command', () => {
   expect(find('agent')).toEqual({ kind: 'group', command: http, wordCount: 1 })
   expect(find('status')).toEqual({ kind: 'group', command: undefined, wordCount: 1 })
 })
@@ -52,10 +52,10 @@ test.each([
   ['status nonsense', 1],
   ['server status nonsense', 2],
   ['status cluster nonsense', 2],
-])('%s is unknown, and the number of matched words is reported', (line, matchedCount) => {
+])('%s is an unknown command, and the number of matched words is reported', (line, matchedCount) => {
   expect(find(line)).toEqual({ kind: 'unknown', matchedCount })
 })
 
-test('a word that continues no command name is treated as an argument', () => {
+test('a word after a command that is not a subcommand is treated as an argument', () => {
   expect(find('server nonsense')).toMatchObject({ command: server, wordCount: 1 })
 })

@@ -9,7 +9,7 @@ export type CommandMatch =
    * `piko agent --endpoints a/3000`.
    */
   | { readonly kind: 'group'; readonly command: Command | undefined; readonly wordCount: number }
-  /** The first `matchedCount` words are a command prefix, but the next word matches no command. */
+  /** An unknown command. Only the first `matchedCount` words are the start of a command name. */
   | { readonly kind: 'unknown'; readonly matchedCount: number }
 
 /**

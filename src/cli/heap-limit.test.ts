@@ -6,12 +6,18 @@ const MIB = 1_048_576
 test.each([
   ['128 MiB, where Node would take 256', 128, 259, '', 64],
   ['64 MiB', 64, 259, '', 32],
-  ['the smallest of all', 16, 259, '', 16],
-  ['2 GiB, of which Node takes half by itself', 2048, 1048, '', undefined],
+  ['a very low memory limit', 16, 259, '', 16],
+  ['2 GiB, where Node defaults to half', 2048, 1048, '', undefined],
   ['no limit', 0, 4144, '', undefined],
-  ['a limit that was chosen by hand', 128, 259, '--max-old-space-size=100', undefined],
-  ['the same with underscores', 128, 259, '-r x --max_old_space_size=100', undefined],
-])('heap limit: in a container with %s', (_name, constrained, heapLimit, flags, wanted) => {
+  ['an explicit heap limit', 128, 259, '--max-old-space-size=100', undefined],
+  [
+    'an explicit heap limit spelled with underscores',
+    128,
+    259,
+    '-r x --max_old_space_size=100',
+    undefined,
+  ],
+])('targetHeapMib: returns the expected heap limit in a container with %s', (_name, constrained, heapLimit, flags, wanted) => {
   expect(
     targetHeapMib({
       constrainedBytes: constrained * MIB,

@@ -82,10 +82,10 @@ test('help and configuration errors are colored only when colors are enabled', a
 })
 
 test.each([
-  [['agent', '--endpoints', 'orders'], 'orders has no address after a slash'],
-  [['agent', '--endpoints', 'a/1,/2'], 'an endpoint has no name'],
-  [['agent', '--endpoints', 'a/1,b/1,a/1'], 'a/1 is given twice'],
-  [['agent', 'http', '--endpoints', 'a/over there'], 'over there is not an address'],
+  [['agent', '--endpoints', 'orders'], 'orders has no address (expected <endpoint>/<addr>)'],
+  [['agent', '--endpoints', 'a/1,/2'], 'the endpoint name must not be empty'],
+  [['agent', '--endpoints', 'a/1,b/1,a/1'], 'a/1 is specified twice'],
+  [['agent', 'http', '--endpoints', 'a/over there'], 'over there is not a valid address'],
   [['agent', 'http'], '<endpoint> is missing'],
   [['agent', 'orders'], '<addr> is missing'],
 ])('piko %j is rejected', async (argv, message) => {

@@ -13,7 +13,7 @@ const QUICK_START = `Quick start (run each in a separate terminal):
   piko agent http my-endpoint 3000   # register the service at port 3000
   curl http://localhost:8000 -H 'x-piko-endpoint: my-endpoint'`
 
-const MORE_HELP_HINT = 'Use "piko help <command>" for the flags and examples of a command.'
+const MORE_HELP_HINT = 'Run "piko help <command>" to see a command\'s flags and examples.'
 
 /**
  * Formats the output of `piko --help` or, given `words`, of a group such as `piko agent --help`.
@@ -50,7 +50,10 @@ export function formatOverview(
   ].join('\n')
 }
 
-/** Formats the usage and flags for a group name that is also an alias of one of its commands. */
+/**
+ * Formats the usage and flags of a command that can be run by its group name alone, as `piko agent`
+ * runs `piko agent http`.
+ */
 function formatShortForms(command: Command, words: readonly string[], columns: number): string[] {
   const fullName = ['piko', ...command.words].join(' ')
   const examples = command.examples.filter((example) => !example.startsWith(`${fullName} `))

@@ -75,7 +75,7 @@ test.each([
 ])('a secret that resolves to an empty value is rejected: %j', expectRefusal)
 
 test.each([hmac('${KEY:}'), hmac('${KEY:-${EMPTY:}}'), hmac('""'), 'proxy:\n  timeout: $UNSET\n'])(
-  'an empty value is allowed if it is explicit or harmless: %j',
+  'an empty setting is allowed if it is explicit or harmless: %j',
   async (yaml) => {
     expect(await check(yaml)).toMatchObject({ code: 0, stderr: '' })
   },
@@ -90,30 +90,33 @@ test.each([
   'config.path',
 ])('an empty --%s is rejected', async (flag) => {
   const { code, stderr } = await piko('server', `--${flag}`, '', '--workers=none')
-  expect(stderr).toContain(`--${flag} is empty; give a value`)
+  expect(stderr).toContain(`--${flag} is empty; provide a value`)
   expect(code).toBe(2)
 })
 
 test.each([
-  [hmac('*hunter2'), 'hmac_secret_key: YAML misreads this secret'],
-  [hmac('!hunter2'), 'hmac_secret_key: YAML misreads this secret'],
-  [hmac('|hunter2'), 'hmac_secret_key: YAML misreads this secret'],
-  [hmac('\n      *hunter2'), 'hmac_secret_key: YAML misreads this secret'],
+  [hmac('*hunter2'), 'hmac_secret_key: this secret contains YAML special characters'],
+  [hmac('!hunter2'), 'hmac_secret_key: this secret contains YAML special characters'],
+  [hmac('|hunter2'), 'hmac_secret_key: this secret contains YAML special characters'],
+  [hmac('\n      *hunter2'), 'hmac_secret_key: this secret contains YAML special characters'],
   [connect('proxy_url: http://me:a/hunter2@proxy'), 'write / as %2F'],
   [connect('proxy_url: me:hunter2@proxy:3128'), 'proxy url is not a URL'],
   [connect('proxy_url: "socks5://me:a hunter2@proxy"'), 'unsupported scheme'],
   [connect('token_file: eyJhunter2.eyJhunter2.hunter2'), 'not its content'],
   [connect('tls: { key: "-----BEGIN PRIVATE KEY-----\\nhunter2" }'), 'not its content'],
-  ['webhooks: [{ url: "https://host/?key=hunter2" }]', 'webhook: https://host/?***: missing'],
+  [
+    'webhooks: [{ url: "https://host/?key=hunter2" }]',
+    'webhook: https://host/?***: "secret" is required',
+  ],
 ])('errors do not reveal secrets: %j', expectRefusal)
 
 test.each([
   [hmac('$LINE'), 'ends with a line break', `${LONG}\n`],
   [hmac('$BOM'), 'begins with a byte order mark', `\ufeff${LONG}`],
-  [hmac(`“${LONG}”`), 'stands in quotes', `“${LONG}”`],
-  [hmac(`${LONG}\u00a0`), 'ends with a blank', `${LONG}\u00a0`],
-  [auth(`hmac_secret_key_file: ${file('blank', `\ufeff${LONG} \r\n`)}`), 'a blank', `${LONG} `],
-  [auth(`hmac_secret_key_file: ${file('lines', `\n${LONG}\nb\n`)}`), 'a blank', `\n${LONG}\nb`],
+  [hmac(`“${LONG}”`), 'is wrapped in quotes', `“${LONG}”`],
+  [hmac(`${LONG}\u00a0`), 'ends with whitespace', `${LONG}\u00a0`],
+  [auth(`hmac_secret_key_file: ${file('blank', `\ufeff${LONG} \r\n`)}`), 'whitespace', `${LONG} `],
+  [auth(`hmac_secret_key_file: ${file('lines', `\n${LONG}\nb\n`)}`), 'whitespace', `\n${LONG}\nb`],
 ])('a shared secret is used byte for byte, with a warning: %j', async (yaml, said, bytes) => {
   const { code, stderr } = await check(yaml)
   expect(stderr).toContain(said)
@@ -130,7 +133,7 @@ test.each([
   '“a.b.c”',
   'Bearer a.b.c',
   '"Authorization: bearer a.b.c"',
-])('the token %j is normalized to a.b.c in a variable, a file and a worker', (text) => {
+])('the token %j is normalized to a.b.c when read from a variable or a file, or passed to a worker', (text) => {
   const config = file('piko.yaml', listener())
   const { connect: direct } = loadConfig(agentConfig, { file: config, env: { PIKO_TOKEN: text } })
   const argv = ['--connect.token-file', file('token', text)]
@@ -177,24 +180,24 @@ const TENANT = 'upstream: { tenants: [{ id: a, auth: { rsa_public_key_file: /no/
 
 test.each([
   ['proxy: { tls: { cert: /no/a, key: /no/b } }', 'proxy: tls: cert /no/a does not exist'],
-  [`admin: { tls: { ${TLS}, client_cas: ${cutOff} } }`, 'cut off'],
-  [`proxy: { tls: { ${TLS}, certs: [{ cert: ${cutOff}, key: /no/b }] } }`, 'cut off'],
+  [`admin: { tls: { ${TLS}, client_cas: ${cutOff} } }`, 'truncated'],
+  [`proxy: { tls: { ${TLS}, certs: [{ cert: ${cutOff}, key: /no/b }] } }`, 'truncated'],
   ['admin: { tls: { client: { root_cas: /no/a } } }', 'root cas /no/a does not exist'],
-  [auth('jwks: { endpoint: "file:///no/a" }'), 'there is no such file'],
+  [auth('jwks: { endpoint: "file:///no/a" }'), 'no such file'],
   [auth('jwks: { endpoint: "file:///dev/zero" }'), 'is larger than 1 MiB'],
-  [auth(`jwks: { endpoint: "file://${cutOff}" }`), 'it is not JSON'],
+  [auth(`jwks: { endpoint: "file://${cutOff}" }`), 'the document is not JSON'],
   [auth('hmac_secret_key_file: /dev/zero'), 'is larger than 1 MiB'],
   [auth(`hmac_secret_key_file: ${pair.cert}`), 'is a public key'],
   [auth(`rsa_public_key_file: ${file('der', Buffer.of(0x30, 0x82, 1, 2))}`), 'is binary (DER'],
-  [TENANT, 'there is no such file'],
-  ['webhooks: [{ url: "https://host", secret_file: /no/a }]', 'there is no such file'],
+  [TENANT, 'no such file'],
+  ['webhooks: [{ url: "https://host", secret_file: /no/a }]', 'no such file'],
   ['acme: { dns: { hook: /no/a } }', 'the hook /no/a does not exist'],
   [`acme: { dns: { hook: ${cutOff} } }`, 'is not executable'],
   ['acme: { dns: { hook: / } }', 'is not a file'],
   [`state_dir: ${cutOff}`, 'is not a directory'],
   [listener('tls: { root_cas: /no/a }'), 'listener: a: tls: root cas /no/a does not exist'],
   [listener('request_headers: { set_from_file: { A: /no/a } }'), '/no/a cannot be read'],
-  [connect(`tls: { cert: ${pair.cert}, key: ${pair.cert} }`), 'is no PEM private key'],
+  [connect(`tls: { cert: ${pair.cert}, key: ${pair.cert} }`), 'is not a PEM private key'],
 ])(
   'config check opens the files referenced by %j, unless --skip-files is set',
   async (yaml, said) => {
@@ -217,24 +220,24 @@ test.each([
   [listener('hosts: [*.example.com]'), 'hosts: YAML reads * as an alias'],
   [listener('hosts:\n      - *.example.com'), 'in quotes: "*.example.com"'],
   [listener('hosts: [*]'), 'write it in quotes: "*"'],
-  [listener().replace('3000', 'localhost'), 'the port is missing, as in localhost:3000'],
-  [listener().replace('3000', 'unix:app.sock'), 'a socket needs an absolute path'],
-  [listener().replace('3000', '10.0.0.7'), 'as in 10.0.0.7:3000'],
-  ['proxy:\n\u00a0\u00a0timeout: 1s\n', ':2:1: this is a no-break space (U+00A0); replace it'],
-  ['proxy:\n  timeout:\u00a01s\n', ':2:11: this is a no-break space'],
-  ['cluster:\n  join:\n    -\u202fa\n', ':3:6: this is a no-break space (U+202F)'],
+  [listener().replace('3000', 'localhost'), 'missing port (for example, localhost:3000)'],
+  [listener().replace('3000', 'unix:app.sock'), 'socket path must be absolute'],
+  [listener().replace('3000', '10.0.0.7'), 'for example, 10.0.0.7:3000'],
+  ['proxy:\n\u00a0\u00a0timeout: 1s\n', ':2:1: found a no-break space (U+00A0); replace it'],
+  ['proxy:\n  timeout:\u00a01s\n', ':2:11: found a no-break space'],
+  ['cluster:\n  join:\n    -\u202fa\n', ':3:6: found a no-break space (U+202F)'],
   ['cluster:\n  node_id: a\u200b\n', 'node id begins or ends with an unusual space (U+200B)'],
-  ['cluster:\n  node_id: “a”\n', 'node id stands in typographic quotes'],
-  ['```yaml\nworkers: 1\n```\n', 'are Markdown; delete them'],
-  ['cluster: { join: ["http://a:8003"] }', 'join takes no URL'],
-  ['cluster: { join: ["a:8003 b:8003"] }', 'not an address'],
+  ['cluster:\n  node_id: “a”\n', 'node id is in typographic quotes'],
+  ['```yaml\nworkers: 1\n```\n', 'Markdown code fences (```); delete those lines'],
+  ['cluster: { join: ["http://a:8003"] }', 'join addresses must not be URLs'],
+  ['cluster: { join: ["a:8003 b:8003"] }', 'an invalid address'],
   ['admin: { bind_addr: "127.0.0.1:8000" }', 'proxy and admin cannot both listen on port 8000'],
   [listener().replace(': a', ': a${CR}'), 'endpoint id has control characters'],
   [listener().replace(': a', `: ${'e'.repeat(256)}`), 'longer than 255 bytes'],
   [connect('tenant_id: acme').replace(': a', `: ${'e'.repeat(251)}`), 'longer than 250 bytes'],
-])('an error states the cause and the fix: %j', expectRefusal)
+])('a configuration error states the cause and the fix: %j', expectRefusal)
 
-test('unusual spaces and quotes are preserved in quoted and block scalars', async () => {
+test('unusual whitespace and quote characters are preserved in quoted and block YAML scalars', async () => {
   const yaml = 'cluster:\n  node_id: "“a”\u00a0"\n  node_id_prefix: |-\n    \u00a0b # \u00a0\n'
   expect(await check(yaml)).toMatchObject({ code: 0 })
 })
@@ -245,7 +248,7 @@ const SAVED: readonly (readonly [string, (yaml: string) => string | Buffer])[] =
   ['CR', (yaml) => yaml.replaceAll('\n', '\r')],
   ['UTF-16LE', (yaml) => Buffer.from(`\ufeff${yaml}`, 'utf16le')],
   ['UTF-16BE', (yaml) => Buffer.from(`\ufeff${yaml}`, 'utf16le').swap16()],
-  ['blanks at the ends of lines', (yaml) => yaml.replaceAll('\n', ' \t\n')],
+  ['trailing whitespace', (yaml) => yaml.replaceAll('\n', ' \t\n')],
 ]
 
 test.each(SAVED)(

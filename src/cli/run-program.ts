@@ -34,7 +34,7 @@ export interface Program<Config> {
   summary?(): Promise<string>
   /** Resolves on a fatal error. */
   readonly failed?: Promise<Error>
-  /** Undefined if the program exposes no metrics. */
+  /** The program's metrics registry, or undefined if it exposes no metrics. */
   readonly metrics?: Metrics
 }
 
@@ -71,8 +71,8 @@ export async function runProgram<Root extends Section, Config extends ProgramCon
   options: ProgramOptions<Root, Config>,
 ): Promise<number> {
   const signals = { stopping: stopSignal(), onHangUp: bufferHangUps() }
-  // Signals received during module loading are delivered in the next full event-loop iteration.
-  // Wait for them here, because re-executing to change the heap limit would lose them.
+  // Wait one full event-loop iteration, so that signals received during module loading are
+  // delivered. Re-executing the process to change the heap limit would lose them.
   const earlySignal = await Promise.race([
     signals.stopping,
     nextTurn().then(async () => nextTurn()),
@@ -137,7 +137,9 @@ async function lockStateDir(
   return lock
 }
 
-/** Signal handlers and the lock, which are set up before the program is created. */
+/**
+ * The signal handlers and the state directory lock, which are set up before the program is created.
+ */
 interface StartupState {
   readonly stopping: Promise<StopSignal>
   readonly onHangUp: (listener: () => void) => void
@@ -174,7 +176,10 @@ const SIGNAL_HINTS: Partial<Record<string, object>> = {
   SIGINT: { hint: 'press Ctrl-C again to stop immediately' },
 }
 
-/** The logger buffers briefly. Wait this long so that startup logs appear above the summary. */
+/**
+ * Delay before printing the summary. The logger buffers briefly, and the startup logs should appear
+ * first.
+ */
 const LOG_DELAY_MS = 50
 
 /** Prints the summary, but only on a terminal. The log contains the same information. */

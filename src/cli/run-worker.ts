@@ -7,7 +7,10 @@ import { workerHeapMib } from './heap-limit.ts'
 /** Environment variable that marks a process as a worker and names its program. */
 const WORKER_VARIABLE = 'PIKO_WORKER'
 
-/** The worker types. `server` and `agent` are also the subcommands shown in process listings. */
+/**
+ * Lazy loaders for each type of worker. The keys also appear as the workers' subcommands in process
+ * listings.
+ */
 const WORKERS = {
   server: async () => (await import('../server/worker.ts')).Worker,
   agent: async () => (await import('../agent/agent-worker.ts')).AgentWorker,

@@ -26,7 +26,7 @@ async function dispatch(rawArgv: readonly string[], context: CommandContext): Pr
   const argv = expandShorthand(rawArgv)
   const words = leadingWords(argv)
   let match = findCommand(await loadMatchingCommands(words), words)
-  // Telling a group such as `piko` from a typo requires loading all commands.
+  // Load all commands to distinguish a command group, such as plain `piko`, from a typo.
   if (match.kind === 'unknown') match = findCommand(await allCommands(), words)
   if (match.kind === 'unknown') throw unknownCommand(await allCommands(), words, match.matchedCount)
   const { command, wordCount } = match
@@ -113,7 +113,7 @@ function unknownCommand(
   words: readonly string[],
   matchedCount: number,
 ): UsageError {
-  // Skip one-word aliases such as `agent`, which resemble too many typos.
+  // Do not suggest one-word aliases such as `agent`, because they would match too many typos.
   const names = commands
     .flatMap((command) =>
       getCommandPaths(command).filter(({ length }) => length > 1 || command.words.length === 1),

@@ -54,7 +54,7 @@ export class StandardStreams {
     await this.stdoutFlushed
     const { printError } = this
     const isLost = printError !== undefined && !READER_CLOSED_CODES.has(errorCode(printError))
-    if (isLost) this.warn(`piko: the output could not be written: ${describeError(printError)}\n`)
+    if (isLost) this.warn(`piko: failed to write output: ${describeError(printError)}\n`)
     await this.stderrFlushed
     return isLost && code === ExitCode.ok ? ExitCode.failure : code
   }

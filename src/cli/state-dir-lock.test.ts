@@ -22,7 +22,7 @@ function lockOf(directory, options = {}) {
 }
 
 test.each(['short', 'long'.repeat(60)])(
-  'StateDirLock: only one process can lock path %#',
+  'StateDirLock: only one process at a time can lock a directory (case %#)',
   async (name) => {
     const folder = join(stateFolder(), name)
     const first = lockOf(folder, { program: 'agent' })
@@ -54,7 +54,7 @@ test('StateDirLock: processes that start at the same time acquire the lock one a
   expect(seen).toEqual([1, 1, 1, 1, 1])
 })
 
-test('StateDirLock: a successor waits past its timeout for an owner that is shutting down', async () => {
+test('StateDirLock: a new process waits beyond its timeout if the lock holder is shutting down', async () => {
   const folder = stateFolder()
   const [first, second] = [lockOf(folder), lockOf(folder)]
   await first.acquire()
@@ -66,14 +66,14 @@ test('StateDirLock: a successor waits past its timeout for an owner that is shut
   expect(readdirSync(folder)).toHaveLength(1)
 })
 
-test('StateDirLock: a stale socket with a different boot id is taken over', async () => {
+test('StateDirLock: a stale lock socket from a previous boot is taken over', async () => {
   const folder = stateFolder()
   writeFileSync(join(folder, OF_OTHER_HOST), '')
   await lockOf(folder, { watchMs: 1 }).acquire()
   expect(readdirSync(folder)).toEqual([expect.stringContaining(`.${process.pid}.`)])
 })
 
-test("StateDirLock: an owner on another host keeps the lock by removing the contender's socket", async () => {
+test("StateDirLock: a lock holder on another host keeps the lock by removing the competing process's socket", async () => {
   const [here, there] = [stateFolder(), stateFolder()]
   await lockOf(there, { watchMs: 1 }).acquire()
   writeFileSync(join(there, OF_OTHER_HOST), '')
@@ -88,7 +88,7 @@ test("StateDirLock: an owner on another host keeps the lock by removing the cont
   expect(readdirSync(here)).toEqual([OF_OTHER_HOST])
 })
 
-test('StateDirLock: the owner relocks a replaced directory, unless another process has locked it', async () => {
+test('StateDirLock: the lock holder reacquires the lock if the directory is replaced, unless another process has locked it', async () => {
   const [folder, other] = [join(stateFolder(), 'state'), join(stateFolder(), 'state')]
   const first = lockOf(folder, { watchMs: 1 })
   await first.acquire()

@@ -11,9 +11,9 @@ import { describeError, errorCode } from '../std/errors.ts'
 
 /** How long to wait for the lock if its owner is not shutting down. */
 const ACQUIRE_TIMEOUT_MS = 5_000
-/** How often the owner scans the directory. */
+/** How often the lock owner scans the state directory for other processes' sockets. */
 const WATCH_INTERVAL_MS = 1_000
-/** How many watch intervals to wait for a sign of life from an owner on another host. */
+/** How many scan intervals to wait before assuming that a lock owner on another host is dead. */
 const REMOTE_OWNER_INTERVALS = 3
 const RETRY_MS = 200
 /**
@@ -40,12 +40,12 @@ export interface StateDirLockOptions {
 }
 
 interface Owner {
-  /** Describes the owner in messages. */
+  /** A description of the lock owner, for logs and errors. */
   readonly text: string
   readonly isStopping: boolean
 }
 
-/** Stands in for the owner when our socket was removed but no other socket was found. */
+/** A placeholder lock owner, used when our socket was removed but no other socket was found. */
 const UNKNOWN_OWNER: Owner = { text: 'another program', isStopping: false }
 
 interface LockSocket {
@@ -145,15 +145,15 @@ export class StateDirLock {
   private async findPipeOwner(): Promise<Owner | undefined> {
     if (this.lockSocket !== undefined || errorCode(this.listenError) !== 'EADDRINUSE')
       return undefined
-    return { text: 'another piko', isStopping: (await this.probe('')) === 'stopping' }
+    return { text: 'another piko process', isStopping: (await this.probe('')) === 'stopping' }
   }
 
   private async findSocketOwner(): Promise<Owner | undefined> {
     const { lockSocket } = this
     const others = (await this.listSockets()).filter((name) => name !== lockSocket?.name)
     let remoteSocket: string | undefined
-    // A process that is only contending for the lock is reported last, since the operator needs to
-    // know the actual owner.
+    // Prefer to report the actual lock owner over a process that is only trying to acquire the
+    // lock.
     let contender: Owner | undefined
     for (const name of others) {
       const ownerState = await this.probe(name)
@@ -255,8 +255,8 @@ export class StateDirLock {
 
   private inUseError({ text }: Owner): Error {
     return new Error(
-      `state_dir ${this.directory} is in use by ${text}; stop that process, or give each process ` +
-        'a directory of its own',
+      `state_dir ${this.directory} is in use by ${text}; stop that process, or give each ` +
+        'process its own directory',
     )
   }
 }

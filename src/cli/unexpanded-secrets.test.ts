@@ -50,14 +50,14 @@ test.each(SECRETS)('$program: $setting rejects unexpanded variables', (one) => {
   }
 })
 
-test('a secret read from a separate file also rejects unexpanded variables', () => {
+test('a secret file that contains an unexpanded variable is rejected', () => {
   const argv = ['--connect.token-file', fileOf('${PIKO_TOKEN}\n')]
   expect(() => loadConfig(forwardConfig, { argv })).toThrow(
-    'token file has ${PIKO_TOKEN}, but variables in referenced files are not expanded',
+    'token file contains ${PIKO_TOKEN}, but variables in referenced files are not expanded',
   )
 })
 
-test('a password in a URL also rejects unexpanded variables', () => {
+test('a URL whose password contains an unexpanded variable is rejected', () => {
   const proxyUrl = (password: string) => [`--connect.proxy-url=http://me:${password}@proxy:3128`]
   expect(() => loadConfig(agentConfig, { argv: proxyUrl('${PASS}') })).toThrow(
     'proxy url has ${PASS}, which was not replaced',
@@ -65,7 +65,7 @@ test('a password in a URL also rejects unexpanded variables', () => {
   expect(() => loadConfig(agentConfig, { argv: proxyUrl('p$ss') })).not.toThrow(/replaced/)
 })
 
-test('expanded values and lone dollar signs are accepted unchanged', () => {
+test('secrets with expanded variables or a lone dollar sign are accepted unchanged', () => {
   const file = fileOf('connect: { token: "${TOKEN}" }')
   const token = (sources: Parameters<typeof loadConfig>[1]) =>
     loadConfig(forwardTcpConfig, sources).connect.token.reveal()
@@ -110,13 +110,13 @@ test.each(GUARDS)(
   },
 )
 
-test('other settings keep their default for ${NAME:-}', () => {
+test('non-secret settings use their default when an environment variable expands to empty', () => {
   const file = fileOf('proxy: { timeout: "${TIMEOUT:-}" }')
   const { proxy } = loadConfig(serverConfig, { file, expandEnv: true })
   expect(proxy.timeoutMs).toBe(loadConfig(serverConfig, {}).proxy.timeoutMs)
 })
 
-test('a key that YAML parses as an anchor is rejected without being printed', () => {
+test('a secret that YAML parses as an anchor is rejected without being printed', () => {
   const file = fileOf('proxy:\n  auth:\n    hmac_secret_key: &Xy9hunter2\n')
   expect(() => loadConfig(serverConfig, { file })).toThrow(
     'begins with & must be written in quotes',

@@ -46,7 +46,7 @@ interface ArgumentGroup {
   readonly names: readonly string[]
 }
 
-/** Returns the valid argument counts. */
+/** Returns every number of positional arguments that the command accepts. */
 function getValidCounts(groups: readonly ArgumentGroup[]): ReadonlySet<number> {
   let counts = new Set([0])
   for (const { isOptional, names } of groups) {

@@ -61,7 +61,7 @@ test('ClusterTable: avoids a node with many in-flight requests', () => {
   expect(chosenShare(table, 'shop', 'n2')).toBeGreaterThan(0.3)
 })
 
-test('ClusterTable: skips tried, unreachable and departed nodes, and uses ejected nodes as a last resort', () => {
+test('ClusterTable: skips nodes that were already tried, are unreachable or have left, and uses ejected nodes as a last resort', () => {
   const table = newTable()
   serve(table, 'n2', 'shop')
   expect(table.choose(asRouteKey('shop'), 0, { triedNodes: new Set(['n2']) })).toBeUndefined()
@@ -79,7 +79,7 @@ test('ClusterTable: skips tried, unreachable and departed nodes, and uses ejecte
   expect(table.choose(asRouteKey('shop'), 2_000)).toBeUndefined()
 })
 
-test('ClusterTable: recordServiceFailure ejects a node for that endpoint only', () => {
+test('ClusterTable: recordServiceFailure ejects a node only for the endpoint that failed', () => {
   const table = newTable()
   for (const id of ['n2', 'n3']) for (const endpoint of ['shop', 'wiki']) serve(table, id, endpoint)
   table.recordServiceFailure('n2', asRouteKey('shop'), 0)
@@ -202,7 +202,7 @@ const step = fc.record({
   count: fc.nat({ max: 3 }),
 })
 
-test('ClusterTable: candidates stay consistent with node state after events in any order', () => {
+test('ClusterTable: routing candidates stay consistent with node state after any sequence of events', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
       const table = newTable()
@@ -237,14 +237,14 @@ test('ClusterTable: resolves a host label by exact match, then lowercase, then a
   expect(found).toEqual(['Shop', 'shop', 'Wiki', 'Wiki', undefined, 'Lab', 'none'])
 })
 
-test('ClusterTable: finds case variants only under the same prefix', () => {
+test('ClusterTable: case-insensitive endpoint lookup only matches under the same route key prefix', () => {
   const table = newTable()
   for (const id of ['t/Shop', 'T/Shop', 'Shop']) serve(table, 'n2', id)
   expect(table.resolveHostLabel('t/', 'shop', 0)).toBe('Shop')
   expect(table.findCaseVariants('t/', 'SHOP')).toEqual(['Shop'])
 })
 
-test('ClusterTable: still resolves a case variant that disappeared recently', () => {
+test('ClusterTable: case-insensitive lookup still finds an endpoint that recently went offline', () => {
   const table = newTable()
   serve(table, 'n2', 'Shop')
   table.deleteKey('n2', endpointKey(asRouteKey('Shop')), 1_000)

@@ -38,7 +38,7 @@ export interface ClusterTableDependencies {
 /** Constraints on node selection. */
 export interface NodeConstraints {
   readonly triedNodes: ReadonlySet<string>
-  /** Whether ejected nodes are excluded even when no other node is left. */
+  /** If true, ejected nodes are never selected, not even as a last resort. */
   readonly healthyOnly?: boolean
 }
 
@@ -48,7 +48,7 @@ export interface ClusterTableWatcher {
   nodeChanged(node: ClusterNode): void
   /** Called when a node is removed from the table. */
   nodeForgotten(id: string): void
-  /** Called when an endpoint may have gained its first or lost its last reachable upstream. */
+  /** Called when an endpoint may have become available or unavailable. */
   endpointChanged(routeKey: RouteKey, isServed: boolean): void
 }
 
@@ -61,7 +61,7 @@ const NO_NODES: ReadonlySet<ClusterNode> = new Set()
  *
  *     nodes    n1 ─▶ reachable,   { shop: 2, wiki: 1 }         from gossip
  *              n2 ─▶ unreachable, { shop: 1 }
- *     owners   shop ─▶ n1, n2      wiki ─▶ n1                  the inverse
+ *     index    shop ─▶ n1, n2      wiki ─▶ n1                  nodesByEndpoint
  *
  * The local node is listed but never selected. The router tries local upstreams before it consults
  * the table, and a request is relayed over at most one hop.
@@ -72,7 +72,10 @@ export class ClusterTable {
    * reports the node as reachable again.
    */
   readonly ejections: OutlierEjection<string>
-  /** Ejected (node, endpoint) pairs: the node's upstreams could not reach their service. */
+  /**
+   * Outlier ejection per (node, endpoint) pair, for nodes whose upstreams failed to connect to
+   * their backend service.
+   */
   private readonly serviceEjections: OutlierEjection<string>
   private readonly local: NodeRecord
   private readonly random: Random
@@ -80,13 +83,16 @@ export class ClusterTable {
   private readonly inFlight: (nodeId: string) => number
   private readonly nodesById = new Map<string, NodeRecord>()
   private readonly owners = new Map<RouteKey, Set<NodeRecord>>()
-  /** Per-listener routing data for endpoints whose upstreams are not interchangeable. */
+  /**
+   * Per-listener routing data for endpoints that use session affinity, weights, priorities or
+   * label-based routing.
+   */
   readonly listeners = new ListenerTable({
     node: (id) => this.nodesById.get(id),
     owners: (routeKey) => this.owners.get(routeKey) ?? NO_NODES,
   })
   private readonly disappeared: DisappearedEndpoints
-  /** Case-insensitive index of the endpoints that are served or disappeared recently. */
+  /** Case-insensitive index of the endpoints that are connected or were recently disconnected. */
   private readonly names = new EndpointNames()
   private readonly watchers: Partial<ClusterTableWatcher>[] = []
   private readonly hosts = new HostClaims()
@@ -171,7 +177,8 @@ export class ClusterTable {
   }
 
   /**
-   * Returns false only if the endpoint has upstreams and all of them are TCP or TLS passthrough.
+   * Whether the endpoint may accept HTTP requests. False only if it has upstreams and all of them
+   * are TCP or TLS passthrough.
    */
   mayServeHttp(routeKey: RouteKey): boolean {
     const nodes = this.getServingNodes(routeKey)
@@ -274,8 +281,8 @@ export class ClusterTable {
   }
 
   /**
-   * Whether the endpoint just lost its last upstream, in which case requests should wait briefly
-   * for a reconnect.
+   * Whether the endpoint's last upstream disconnected recently. If so, requests should wait briefly
+   * for it to reconnect.
    */
   disappearedRecently(routeKey: RouteKey, nowMs: number): boolean {
     return !this.isServed(routeKey) && this.disappeared.has(routeKey, nowMs)
@@ -321,7 +328,10 @@ export class ClusterTable {
     for (const watcher of this.watchers) watcher.nodeForgotten?.(id)
   }
 
-  /** Applies a gossip key that a node has set. Also called for the local node's keys. */
+  /**
+   * Applies a gossiped key-value update to the routing table. Also called for the local node's
+   * keys.
+   */
   upsertKey(id: string, key: string, value: string, nowMs: number): void {
     const node = this.nodesById.get(id)
     if (node === undefined || node.status === 'left') return
@@ -392,7 +402,7 @@ export class ClusterTable {
       const owners = this.owners.get(routeKey)
       assert(
         owners?.delete(node) === true,
-        'the owners index must match the endpoints of each node',
+        "the endpoint-to-node index is inconsistent with the node's endpoints",
       )
       if (owners.size === 0) this.owners.delete(routeKey)
       this.recordIfDisappeared(routeKey, nowMs)

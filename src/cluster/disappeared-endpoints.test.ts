@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { DisappearedEndpoints } from './disappeared-endpoints.ts'
 import { asRouteKey } from './route-key.ts'
 
-test('DisappearedEndpoints: evicts entries by count and by age', () => {
+test('DisappearedEndpoints: evicts entries above the size limit or past their TTL', () => {
   const disappeared = new DisappearedEndpoints({ ttlMs: 1_000, endpointsMax: 3 })
   for (let i = 0; i < 5; i++) disappeared.add(asRouteKey(`e${i}`), i)
   expect(disappeared.size).toBe(3)

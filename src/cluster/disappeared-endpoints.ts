@@ -18,7 +18,7 @@ export class DisappearedEndpoints {
   /** When each endpoint lost its last upstream, oldest first. */
   private readonly since = new Map<RouteKey, number>()
 
-  /** `onEvict` is called for each endpoint that is evicted without having reappeared. */
+  /** `onEvict` is called when an entry expires, or is evicted to stay within `endpointsMax`. */
   constructor(limits: DisappearedLimits, onEvict: (routeKey: RouteKey) => void = () => {}) {
     assert(limits.endpointsMax > 0, 'endpointsMax must be positive')
     this.limits = limits

@@ -5,7 +5,7 @@ import { asRouteKey } from './route-key.ts'
 const [blog, shop, wiki] = ['blog', 'shop', 'wiki'].map(asRouteKey) as [never, never, never]
 const ALL = () => true
 
-test('HostClaims: the lowest route key wins regardless of claim order', () => {
+test('HostClaims: when endpoints claim the same host, the lowest route key wins regardless of claim order', () => {
   const claims = new HostClaims()
   claims.set('n2', 'app.example', wiki)
   claims.set('n1', 'app.example', shop)

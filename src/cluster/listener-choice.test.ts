@@ -41,7 +41,7 @@ test('chooseListener: distributes affinity keys evenly', () => {
   }
 })
 
-test('chooseListener: remaps only the keys of a listener that is removed', () => {
+test("chooseListener: removing a listener remaps only that listener's affinity keys", () => {
   const before = ownersOf(FIVE)
   const after = ownersOf(FIVE.slice(1))
   const moved = before.filter((owner, i) => owner !== after[i])
@@ -53,7 +53,7 @@ test('chooseListener: the order of the listeners does not matter', () => {
   expect(ownersOf(FIVE.toReversed())).toEqual(ownersOf(FIVE))
 })
 
-test('chooseListener: distributes both keyed and unkeyed requests by weight', () => {
+test('chooseListener: distributes requests by weight, with or without an affinity key', () => {
   const targets = [listener('stable', { weight: 90 }), listener('canary', { weight: 10 })]
   const keys = ownersOf(targets).filter((owner) => owner === 'canary').length / KEYS.length
   expect(keys).toBeCloseTo(0.1, 1)

@@ -3,7 +3,9 @@ import type { ListenerTarget } from './listener-table.ts'
 import { computeScore, hashToUnitInterval } from './rendezvous.ts'
 
 export interface ListenerCriteria {
-  /** The hash of the request's session affinity key, or undefined if any listener will do. */
+  /**
+   * The hash of the request's session affinity key, or undefined if the request has no such key.
+   */
   readonly keyHash: number | undefined
   readonly isUsable: (target: ListenerTarget) => boolean
 }
@@ -37,8 +39,8 @@ export function chooseListener(
 }
 
 /**
- * Returns, for each target in order, the fraction (0 to 1) of requests without an affinity key that
- * chooseListener sends to it.
+ * Returns each target's expected fraction of traffic (0 to 1), in the order of `targets`. Applies
+ * to requests without a session affinity key.
  */
 export function computeTrafficFractions(targets: readonly ListenerTarget[]): readonly number[] {
   const bestRank = Math.min(...targets.map(getRank))
@@ -47,7 +49,7 @@ export function computeTrafficFractions(targets: readonly ListenerTarget[]): rea
   return weights.map((weight) => weight / sum)
 }
 
-/** Sorts after every priority. */
+/** The rank of a zero-weight listener, which is selected only if no other listener is usable. */
 const LAST_RANK = Number.MAX_SAFE_INTEGER
 
 function getRank({ weight, priority }: ListenerTarget): number {

@@ -46,7 +46,7 @@ test('ListenerTable: lists every reachable node that a listener is connected to'
   expect(targets()).toEqual([[A, ['me']]])
 })
 
-test('ListenerTable: aggregates the upstreams of a node without listener keys into one target', () => {
+test('ListenerTable: treats a node that does not advertise individual listeners as one target', () => {
   const { table, tell, count } = world()
   tell('n1', A, 'weight=100')
   count('n1', 1)

@@ -11,8 +11,9 @@ import type { RouteKey } from './route-key.ts'
 /** A listener that requests can be sent to. */
 export interface ListenerTarget extends ListenerTraits {
   /**
-   * The listener ID, or '' for a target that aggregates all upstreams of a node that does not
-   * advertise individual listeners. The weight of an aggregate target is the sum of its upstreams.
+   * The listener ID. Empty for an aggregate target, which represents all upstreams of a node that
+   * does not advertise individual listeners. An aggregate target's weight is the sum of the
+   * upstream weights.
    */
   readonly id: string
   readonly hash: number
@@ -20,7 +21,10 @@ export interface ListenerTarget extends ListenerTraits {
   readonly nodes: readonly ClusterNode[]
 }
 
-/** Routing data for an endpoint whose listeners are not interchangeable. */
+/**
+ * Routing data for an endpoint that uses session affinity, weights, priorities or label-based
+ * routing.
+ */
 export interface EndpointListeners {
   readonly targets: readonly ListenerTarget[]
   /**
@@ -75,14 +79,17 @@ export class ListenerTable {
   }
 
   /**
-   * Whether `get` returns a value for the endpoint. Watchers are always notified when this becomes
-   * true.
+   * Whether the table has per-listener routing data for the endpoint. Watchers are notified
+   * whenever an endpoint is added.
    */
   has(routeKey: RouteKey): boolean {
     return this.endpoints.has(routeKey)
   }
 
-  /** Returns the endpoint's listeners, or undefined if its upstreams are interchangeable. */
+  /**
+   * Returns the endpoint's per-listener routing data, or undefined if it uses default load
+   * balancing.
+   */
   get(routeKey: RouteKey): EndpointListeners | undefined {
     const endpoint = this.endpoints.get(routeKey)
     if (endpoint === undefined) return undefined
@@ -136,13 +143,15 @@ export class ListenerTable {
     const endpoint = this.endpoints.get(routeKey)
     if (endpoint === undefined) return
     endpoint.view = undefined
-    // Drop the entry once the upstreams are interchangeable again. If the endpoint has no upstreams
-    // at all, keep the entry so that requests waiting for an upstream keep their affinity.
+    // Delete the entry once the endpoint is back to default load balancing. If the endpoint has no
+    // upstreams at all, keep the entry: queued requests still need its session affinity mode.
     const isServed = !isEmpty(this.nodes.owners(routeKey))
     if (endpoint.byNode.size === 0 && isServed) this.endpoints.delete(routeKey)
   }
 
-  /** Drops the entry of an endpoint that has had no upstreams for a while. */
+  /**
+   * Evicts the entry of a disconnected endpoint, unless a node still advertises a listener for it.
+   */
   evict(routeKey: RouteKey): void {
     if (this.endpoints.get(routeKey)?.byNode.size === 0) this.endpoints.delete(routeKey)
   }

@@ -3,14 +3,14 @@ export interface ListenerTraits {
   /** The load-balancing weight relative to the endpoint's other listeners, from 0 to 100. */
   readonly weight: number
   /**
-   * Listeners with a higher number get requests only when no lower-numbered listener is available.
+   * The failover priority. A lower number is preferred; listeners with a higher number are backups.
    */
   readonly priority: number
   /** The requested session affinity mode (see protocol/affinity-mode.ts), or '' for none. */
   readonly affinity: string
   /**
-   * True if the listener serves a network. A target that it cannot reach is retried on another
-   * listener.
+   * True if the listener gives access to an agent's network. If it cannot connect to a destination,
+   * the connection is retried on another listener.
    */
   readonly isNetwork?: boolean
   /** The labels that routing rules match on. */

@@ -5,7 +5,7 @@ export class MarkedEndpoints {
   private readonly nodes = new Map<RouteKey, Set<string>>()
   private readonly watchers: ((routeKey: RouteKey) => void)[] = []
 
-  /** Calls `watcher` whenever the result of `has` may have changed. */
+  /** Calls `watcher` whenever an endpoint may have been added to or removed from the set. */
   watch(watcher: (routeKey: RouteKey) => void): void {
     this.watchers.push(watcher)
   }

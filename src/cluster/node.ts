@@ -9,7 +9,7 @@ export type NodeStatus = 'reachable' | 'unreachable' | 'left'
 
 export const PROXY_ADDRESS_KEY = 'proxy_addr'
 export const ADMIN_ADDRESS_KEY = 'admin_addr'
-/** Set by nodes whose admin port uses TLS. */
+/** Gossip key set by nodes whose admin port uses TLS. */
 export const ADMIN_TLS_KEY = 'admin_tls'
 /** The highest relay preamble version that the node supports. Defaults to 1. */
 export const RELAY_VERSION_KEY = 'relay_version'
@@ -17,15 +17,19 @@ export const RELAY_VERSION_KEY = 'relay_version'
 export const FEATURES_KEY = 'features'
 /** Overflow key for features that do not fit under FEATURES_KEY. Ignored by 0.3.0 nodes. */
 export const LATER_FEATURES_KEY = 'later_features'
-/** Set by a node that is shutting down. It still serves its upstreams but accepts no new ones. */
+/** Gossip key set by a draining node, which still serves its upstreams but accepts no new ones. */
 export const LEAVING_KEY = 'leaving'
 /** A digest of the node's replicated records, plus the version counter of the newest record. */
 export const RECORDS_KEY = 'records'
 /**
- * A digest of the record kinds not covered by RECORDS_KEY. Set only if the node has such records.
+ * Gossip key for the digest of record kinds added in newer releases, which RECORDS_KEY does not
+ * cover. Set only if the node has such records.
  */
 export const LATER_RECORDS_KEY = 'later_records'
-/** Whether the node is asking busier nodes to shed upstreams to it. See Rebalancer. */
+/**
+ * Gossip key set by an underloaded node to ask its peers to shed upstream connections. See
+ * Rebalancer.
+ */
 export const SEEKS_UPSTREAMS_KEY = 'seeks_upstreams'
 /** Prefix of the keys whose value is an endpoint's upstream count. */
 const ENDPOINT_PREFIX = 'endpoint:'
@@ -101,7 +105,7 @@ export interface ClusterNode {
   readonly records: string
   /** A digest of the node's records of kinds added in later releases, or '' if it has none. */
   readonly laterRecords: string
-  /** Whether nodes with more upstreams should shed some to this node. */
+  /** Whether this node is underloaded and is asking its peers to shed upstream connections. */
   readonly seeksUpstreams: boolean
   /** Maps each route key to the node's upstream count, which is always at least 1. */
   readonly endpoints: ReadonlyMap<RouteKey, number>
@@ -164,7 +168,10 @@ export function parseCount(value: string): number {
   return /^[1-9]\d{0,8}$/.test(value) ? Number(value) : 0
 }
 
-/** The version that all nodes support. Assumed if a node advertises none or a malformed one. */
+/**
+ * The relay protocol version that all nodes support. Used as the default if a node's advertised
+ * version is missing or malformed.
+ */
 export const FIRST_RELAY_VERSION = 1
 
 export function parseRelayVersion(value: string): number {

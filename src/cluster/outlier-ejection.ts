@@ -6,12 +6,12 @@ export interface EjectionConfig {
   readonly ejectMaxMs: number
 }
 
-/** A key's failure count resets this long after its last ejection ended. */
+/** How long after an ejection ends the consecutive failure count is reset. */
 const RESET_AFTER_MS = 30_000
 
 /**
- * Temporarily ejects keys that failed, so that the caller can prefer others. The ejection duration
- * doubles with each consecutive failure.
+ * Outlier ejection with exponential backoff. A target that fails is temporarily ejected from load
+ * balancing, and the duration doubles with each consecutive failure. `Key` identifies a target.
  */
 export class OutlierEjection<Key> {
   private readonly config: EjectionConfig
@@ -21,7 +21,7 @@ export class OutlierEjection<Key> {
     this.config = config
   }
 
-  /** Whether no key has failed recently. */
+  /** True if no failures are being tracked. */
   get isEmpty(): boolean {
     return this.records.size === 0
   }
@@ -31,7 +31,8 @@ export class OutlierEjection<Key> {
       if (until + RESET_AFTER_MS <= nowMs) this.records.delete(other)
     }
     const { failures, until } = this.records.get(key) ?? { failures: 0, until: nowMs }
-    // An ejected key can still be used as a last resort. Failures then do not extend the ejection.
+    // An ejected target can still be used as a last resort. Failures during an ejection do not
+    // extend it.
     if (nowMs < until) return
     const { ejectMs, ejectMaxMs } = this.config
     const durationMs = exponentialDelayMs(failures, { minMs: ejectMs, maxMs: ejectMaxMs })

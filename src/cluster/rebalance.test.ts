@@ -11,7 +11,7 @@ test.each([
   ['nothing within the threshold', 120, [90, 90], CONFIG, 0],
   ['a fraction of the average per round', 900, [0, 0], CONFIG, 15],
   ['only the excess above the threshold', 365, [300, 235], CONFIG, 5],
-])('upstreamsToShed: a node sheds %s', (_what, local, others, config, shed) => {
+])('upstreamsToShed: when rebalancing, a node sheds %s', (_what, local, others, config, shed) => {
   expect(upstreamsToShed(local, others, config)).toBe(shed)
 })
 

@@ -1,9 +1,10 @@
 export interface RebalanceConfig {
   /**
-   * How far a node may exceed the average, as a fraction of the average. 0 disables rebalancing.
+   * How far a node's upstream count may exceed the cluster average, as a fraction of that average.
+   * 0 disables rebalancing.
    */
   readonly threshold: number
-  /** The maximum number of upstreams to shed per round, as a fraction of the average. */
+  /** The maximum number of upstreams to shed per round, as a fraction of the cluster average. */
   readonly shedRate: number
   /** A node with fewer upstreams than this never sheds any. */
   readonly minConns: number
@@ -11,15 +12,15 @@ export interface RebalanceConfig {
 
 /**
  * Returns how many upstreams the node should disconnect now so that they reconnect to less loaded
- * nodes. `local` is the node's upstream count, excluding upstreams that are already moving.
+ * nodes. `local` is the node's upstream count, excluding upstreams that are already reconnecting.
  * `others` holds the counts of the other live nodes.
  *
  *     average        average × (1 + threshold)      local
  *        ├───────────────────┤─ ─ ─ ─ ─ shed ─ ─ ─ ─ ─┤      at most average × shedRate at once
  *
  * A node sheds only the excess above the threshold. An upstream that reconnects to a full node
- * causes that node to shed one in turn. Some nodes always have spare capacity and keep what they
- * receive, so rebalancing converges.
+ * causes that node to shed another upstream. Some nodes always have spare capacity and keep what
+ * they receive, so rebalancing converges.
  */
 export function upstreamsToShed(
   local: number,
@@ -30,10 +31,11 @@ export function upstreamsToShed(
 }
 
 /**
- * Returns how many upstreams each of a node's `workers` should hand over to the other workers now.
- * `others` holds the upstream counts of the other live nodes. Behind a load balancer, most shed
- * upstreams reconnect to those nodes instead, so a worker keeps its fraction of the cluster average
- * even if the other workers have no upstreams.
+ * Returns how many upstreams each worker process should shed to rebalance a node's workers.
+ * `workers` and `others` hold the upstream counts of the local workers and of the other live nodes.
+ *
+ * Behind a load balancer, most shed upstreams reconnect to other nodes. A worker therefore keeps
+ * its fraction of the cluster average even if the other workers have no upstreams.
  */
 export function upstreamsToHandOver(
   workers: readonly number[],

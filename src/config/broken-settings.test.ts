@@ -162,7 +162,7 @@ tenants: [{token: hunter2, id: [b]}]
 piko.yaml:1:32: tenants[0]: id must be a single value
     1 | tenants: [{token: ***
   found: a list
-  allowed: a text
+  allowed: a string
 
 ## the prototype as a key
 __proto__:
@@ -249,7 +249,7 @@ piko.yaml:3:5: proxy: bind addr must be a single value
     3 |     host: a
       |     ^^^^^^^
   found: a section
-  allowed: host:port, as in 10.0.0.1:8000, or :port for every address of the host
+  allowed: host:port, as in 10.0.0.1:8000, or :port for all interfaces
 
 ## a list for a secret
 proxy:
@@ -260,7 +260,7 @@ piko.yaml:3:22: proxy: auth: hmac secret key must be a single value
     3 |     hmac_secret_key: ***
       |                      ^^^
   found: a list
-  allowed: a text
+  allowed: a string
 
 ## a section for a list
 cluster:
@@ -271,7 +271,7 @@ piko.yaml:3:5: cluster: join must be a list
     3 |     host: a
       |     ^^^^^^^
   found: a section
-  allowed: items that begin with "- "
+  allowed: a YAML list, with each item starting with "- "
 
 ## a list in a list
 cluster:
@@ -282,7 +282,7 @@ piko.yaml:3:7: cluster: join must be a list of single values
     3 |     - [a, b]
       |       ^^^^^^
   found: a list
-  allowed: a text
+  allowed: a string
 
 ## a section for items
 tenants:
@@ -292,7 +292,7 @@ piko.yaml:2:3: tenants must be a list
     2 |   ***
       |   ^^^
   found: a section
-  allowed: items that begin with "- "
+  allowed: a YAML list, with each item starting with "- "
 
 ## a string for an item
 tenants:
@@ -354,7 +354,7 @@ proxy:
 piko.yaml:2:14: proxy: bind addr is not an address
     2 |   bind_addr: localhost
       |              ^^^^^^^^^
-  allowed: host:port, as in 10.0.0.1:8000, or :port for every address of the host
+  allowed: host:port, as in 10.0.0.1:8000, or :port for all interfaces
 
 ## a port out of range
 proxy:
@@ -363,7 +363,7 @@ proxy:
 piko.yaml:2:14: proxy: bind addr is not an address
     2 |   bind_addr: :80000
       |              ^^^^^^
-  allowed: host:port, as in 10.0.0.1:8000, or :port for every address of the host
+  allowed: host:port, as in 10.0.0.1:8000, or :port for all interfaces
 
 ## an empty address
 proxy:
@@ -372,7 +372,7 @@ proxy:
 piko.yaml:2:14: proxy: missing bind addr
     2 |   bind_addr: ""
       |              ^^
-  allowed: host:port, as in 10.0.0.1:8000, or :port for every address of the host
+  allowed: host:port, as in 10.0.0.1:8000, or :port for all interfaces
 
 ## a URL without a scheme
 connect:
@@ -484,7 +484,7 @@ cluster:
 piko.yaml:2:12: cluster: node id cannot contain a slash
     2 |   node_id: a/b
       |            ^^^
-  allowed: a text
+  allowed: a string
 
 ## a value missing in an item
 tenants:
@@ -583,7 +583,7 @@ proxy:
 piko.yaml:2:14: proxy: bind addr is not an address
     2 |   bind_addr: localhost:8000/path
       |              ^^^^^^^^^^^^^^^^^^^
-  allowed: host:port, as in 10.0.0.1:8000, or :port for every address of the host
+  allowed: host:port, as in 10.0.0.1:8000, or :port for all interfaces
 `
 
 /** Splits the transcript at its titles; each case is the YAML text, `=>`, and the message. */
@@ -600,19 +600,19 @@ test.each(cases)('$title', ({ yaml, message }) => {
   expect(messageAbout(yaml)).toBe(message)
 })
 
-test('an unclosed variable reference is reported', () => {
+test('an unclosed environment variable reference is reported as a config error', () => {
   expect(messageAbout('proxy:\n  timeout: ${TIMEOUT\n', {})).toBe(
     [
-      'piko.yaml:2:12: proxy: timeout has a ${ without a name or an end',
+      'piko.yaml:2:12: proxy: timeout has a ${ with no valid variable name or no closing brace',
       '    2 |   timeout: ${TIMEOUT',
       '      |            ^^^^^^^^^',
       '  allowed: ${VARIABLE}, ${VARIABLE:-default} or ${VARIABLE:?message}; ' +
-        '$$ stands for a single $',
+        'write $$ for a literal $',
     ].join('\n'),
   )
 })
 
-test('a variable with an invalid value is reported', () => {
+test('an environment variable that expands to an invalid value is reported as a config error', () => {
   expect(messageAbout('proxy:\n  timeout: ${TIMEOUT}\n', { TIMEOUT: 'soon' })).toBe(
     [
       'piko.yaml:2:12: proxy: timeout is not a duration',
@@ -624,7 +624,7 @@ test('a variable with an invalid value is reported', () => {
   )
 })
 
-test('escape codes in a value cannot color the terminal', () => {
+test('ANSI escape codes in a config value do not reach the terminal in error messages', () => {
   expect(messageAbout('proxy:\n  timeout: \u001b[31mred\n')).toBe(
     [
       'piko.yaml:2:12: proxy: timeout is not a duration',
@@ -636,7 +636,7 @@ test('escape codes in a value cannot color the terminal', () => {
   )
 })
 
-test('only the part of a long line around the error is shown', () => {
+test('the error excerpt for a long line shows only the part around the error', () => {
   const names = 'abcdefgh, '.repeat(10)
   const yaml = `proxy: {access_log: {request_headers: {allow_list: [${names}]}}, timeout: x}\n`
   expect(messageAbout(yaml)).toBe(
@@ -649,7 +649,7 @@ test('only the part of a long line around the error is shown', () => {
   )
 })
 
-test('an error far after a secret is shown with the start of its line', () => {
+test('an error far to the right of a secret on the same line is shown with the start of that line, and the secret is masked', () => {
   const yaml = `tenants: [{id: a, token: ${'hunter2'.repeat(30)}, nme: b}]`
   expect(messageAbout(yaml)).toBe(
     [

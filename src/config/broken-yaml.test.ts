@@ -60,7 +60,7 @@ piko.yaml: the file is empty
 - proxy
 - upstream
 =>
-piko.yaml:1:1: the file must be made of keys and values
+piko.yaml:1:1: the file must be a map of keys and values
     1 | ***
       | ^^^
   found: a list
@@ -69,7 +69,7 @@ piko.yaml:1:1: the file must be made of keys and values
 ## a string as the root
 proxy
 =>
-piko.yaml:1:1: the file must be made of keys and values
+piko.yaml:1:1: the file must be a map of keys and values
     1 | ***
       | ^^^
   found: a single value
@@ -87,7 +87,7 @@ piko.yaml:2:14: the closing quote is missing
 cluster:
   node_id: 'it's'
 =>
-piko.yaml:2:16: text follows the end of a quoted value
+piko.yaml:2:16: unexpected text after a quoted value
     2 |   node_id: 'it's'
       |                ^^
 
@@ -111,7 +111,7 @@ piko.yaml:2:1: a colon and a space are missing after the key
 cluster:
   node_id: a: b
 =>
-piko.yaml:2:12: a value with ": " in it must be written in quotes
+piko.yaml:2:12: a value that contains ": " must be written in quotes
     2 |   node_id: a: b
       |            ^
 
@@ -120,7 +120,7 @@ proxy:
    bind_addr: :8000
   timeout: 30s
 =>
-piko.yaml:3:1: this key is indented differently from its neighbours
+piko.yaml:3:1: this key is indented differently from its siblings
     3 |   timeout: 30s
       | ^
 
@@ -128,7 +128,7 @@ piko.yaml:3:1: this key is indented differently from its neighbours
 cluster:
   node_id: @home
 =>
-piko.yaml:2:12: a value that starts with this character needs quotes
+piko.yaml:2:12: a value that starts with this character must be quoted
     2 |   node_id: @home
       |            ^
 
@@ -153,7 +153,7 @@ grace_period: 1m
 ---
 grace_period: 2m
 =>
-piko.yaml:2:1: the file holds more than one YAML document
+piko.yaml:2:1: the file contains more than one YAML document
     2 | ---
       | ^
 
@@ -162,7 +162,7 @@ grace_period: 1m
 proxy:
 grace_period: 2m
 =>
-piko.yaml:3:1: key "grace_period" is written twice
+piko.yaml:3:1: duplicate key "grace_period"
     3 | grace_period: 2m
       | ^^^^^^^^^^^^
 
@@ -172,7 +172,7 @@ proxy:
     hmac_secret_key: one
     hmac_secret_key: two
 =>
-piko.yaml:4:5: key "hmac_secret_key" is written twice
+piko.yaml:4:5: duplicate key "hmac_secret_key"
     4 |     hmac_secret_key: ***
       |     ^^^^^^^^^^^^^^^
 
@@ -189,7 +189,7 @@ piko.yaml:3:22: the closing quote is missing
 proxy:
   timeout: *slow
 =>
-piko.yaml:2:12: alias *slow has no anchor &slow before it
+piko.yaml:2:12: alias *slow has no preceding anchor &slow
     2 |   timeout: *slow
       |            ^^^^^
 
@@ -205,7 +205,7 @@ piko.yaml:2:15: alias *loop contains itself
 proxy:
   <<: 30s
 =>
-piko.yaml:2:3: << must name a section, as in <<: *name
+piko.yaml:2:3: the merge key << must refer to a section, as in <<: *name
     2 |   <<: 30s
       |   ^^
 
@@ -213,7 +213,7 @@ piko.yaml:2:3: << must name a section, as in <<: *name
 proxy:
   timeout: !seconds 30
 =>
-piko.yaml:2:21: tag !seconds has no meaning here
+piko.yaml:2:21: YAML tag !seconds is not supported
     2 |   timeout: !seconds 30
       |                     ^^
 
@@ -227,7 +227,7 @@ proxy:
   ? [a, b]
   : c
 =>
-piko.yaml:2:5: a key must be a name
+piko.yaml:2:5: a key must be a non-empty string
     2 |   ? [a, b]
       |     ^^^^^^
 
@@ -237,7 +237,7 @@ cluster:
     - a
    - b
 =>
-piko.yaml:4:1: this item is indented differently from its neighbours
+piko.yaml:4:1: this item is indented differently from its siblings
     4 |    - b
       | ^
 
@@ -269,7 +269,7 @@ test.each(cases)('$title', ({ yaml, message }) => {
 test('a tab used for indentation is reported', () => {
   expect(messageAbout('proxy:\n\tbind_addr: :8000\n')).toBe(
     [
-      'piko.yaml:2:1: a tab is used as indentation; YAML takes spaces only',
+      'piko.yaml:2:1: a tab is used as indentation, but YAML only allows spaces',
       '    2 |  bind_addr: :8000',
       '      | ^',
     ].join('\n'),
@@ -324,9 +324,7 @@ test('a missing file or a directory is reported', () => {
       return error instanceof ConfigError ? formatDiagnostics(error) : error
     }
   }
-  expect(messageOf('missing.yaml')).toBe(
-    'missing.yaml: the file cannot be read: there is no such file',
-  )
+  expect(messageOf('missing.yaml')).toBe('missing.yaml: the file cannot be read: no such file')
   expect(messageOf(folder)).toBe(`${folder}: the file cannot be read: it is a directory`)
 })
 

@@ -50,7 +50,7 @@ const root = section({
   ),
 })
 
-test('help lists the flags in groups, aligned, with defaults', () => {
+test('help lists the flags in aligned groups with their defaults', () => {
   expect(`\n${flagHelp(root)}\n`).toBe(`
 General
   --grace-period <duration>               How long a shutdown may take. (default 1m)
@@ -71,7 +71,7 @@ Upstream
 `)
 })
 
-test('the reference page has a table for each section, and for the items of a list', () => {
+test("the settings reference has a table for each section and for each list's item type", () => {
   const page = renderReferencePage(root, 'Server configuration').replaceAll('`', '')
   const head = ['| YAML | Flag | Type | Default | Meaning |', '| --- | --- | --- | --- | --- |']
   const lines = page.split('\n')
@@ -92,7 +92,7 @@ test('the reference page has a table for each section, and for the items of a li
   expect(page).toContain('| text |  | Gone. Deprecated: use window. |')
 })
 
-test('the JSON Schema describes the file', () => {
+test('the generated JSON Schema describes the config file', () => {
   expect(jsonSchema(root, 'Server')).toMatchObject({
     $schema: 'https://json-schema.org/draft/2020-12/schema',
     title: 'Server',
@@ -134,7 +134,7 @@ test('the JSON Schema describes the file', () => {
   })
 })
 
-test('the patterns of the JSON Schema agree with the parsers', () => {
+test('the JSON Schema patterns accept the same values as the setting parsers', () => {
   const { pattern } = duration({ help: '' }).json
   const durations = ['0', '30s', '1m30s', '1.5h', '.5s', '30', '', '1 m', '-1s', 'soon']
   const matching = durations.filter((one) => new RegExp(String(pattern)).test(one))

@@ -26,7 +26,7 @@ const RECORD_HEADER_BYTES = 5
 const RECORD_BYTES_MAX = 16_384
 const HANDSHAKE_RECORD = 22
 const MESSAGE_HEADER_BYTES = 4
-/** Initial buffer size. It fits almost every ClientHello, so few connections need the maximum. */
+/** Initial size of the ClientHello buffer, which is enough for almost every client. */
 const MESSAGE_BYTES_INITIAL = 2_048
 const CLIENT_HELLO = 1
 const SERVER_NAME_EXTENSION = 0
@@ -48,7 +48,7 @@ const INVALID = { kind: 'invalid' } as const
  * holds the ECH key can read the inner one.
  */
 export class ClientHelloReader {
-  /** The current record's header. `message` accumulates the record payloads, without headers. */
+  /** The header bytes of the current TLS record. Record payloads are collected in `message`. */
   private readonly header: number[] = []
   private message = new Uint8Array(MESSAGE_BYTES_INITIAL)
   private messageBytes = 0
@@ -115,7 +115,7 @@ export class ClientHelloReader {
 
 function parseHello(body: Uint8Array): ClientHello {
   const hello = new Cursor(body)
-  // Version and random, session id, cipher suites, compression methods.
+  // Skip the version, random, session ID, cipher suites and compression methods.
   hello.skip(34)
   hello.readVector(1)
   hello.readVector(2)
@@ -159,7 +159,7 @@ function parseServerName(extension: Cursor): string | undefined {
   if (!isSingleHostName || extension.isTruncated || list.isTruncated || name.isTruncated)
     return undefined
   const host = String.fromCharCode(...name.rest())
-  // The host helpers accept wildcards and ports, but neither is valid in SNI.
+  // `normalizeHost` and `isHostOrWildcard` accept ports and wildcards, but SNI allows neither.
   return isHostOrWildcard(normalizeHost(host)) && !/[*:]/.test(host) ? host : undefined
 }
 
@@ -176,7 +176,7 @@ class Cursor {
     this.bytes = bytes
   }
 
-  /** Also true after reading past the end, so that loops terminate. */
+  /** Whether all bytes were read. Also true after reading past the end, so that loops terminate. */
   get isAtEnd(): boolean {
     return this.isTruncated || this.at === this.bytes.length
   }

@@ -62,7 +62,7 @@ test('readProxyHeader: skips TLVs, up to the size limit', () => {
   expect(withValues(byteLength + 1)).toEqual({ kind: 'invalid' })
 })
 
-test('readProxyHeader: reports no client for a connection that the proxy opened on its own behalf', () => {
+test('readProxyHeader: returns no client address for a connection that the proxy itself originated', () => {
   const header = { kind: 'header', byteLength: 28, client: undefined }
   expect(ofHex('2011000cc00002010a000001c35001bb')).toEqual(header)
 })
@@ -85,8 +85,8 @@ test.each([
 })
 
 test.each([
-  ['another version', '1111000cc00002010a000001c35001bb'],
-  ['another command', '2211000cc00002010a000001c35001bb'],
+  ['an unknown version', '1111000cc00002010a000001c35001bb'],
+  ['an unknown command', '2211000cc00002010a000001c35001bb'],
   ['too few bytes for the addresses', '2111000bc00002010a000001c35001'],
 ])('readProxyHeader: %s is invalid', (_, hex) => {
   expect(ofHex(hex)).toEqual({ kind: 'invalid' })

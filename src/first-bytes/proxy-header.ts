@@ -20,12 +20,12 @@ export const PROXY_HEADER_BYTES_MAX = 4_096
 const INVALID = { kind: 'invalid' } as const
 const CR = 13
 
-/** The v2 signature, which no other protocol starts with. */
+/** The PROXY protocol v2 signature. No other protocol starts with these bytes. */
 const SIGNATURE = [13, 10, 13, 10, 0, 13, 10, 81, 85, 73, 84, 10]
 const FIXED_BYTES = 16
 const VERSION_2 = 2
 const COMMANDS = { local: 0, proxy: 1 } as const
-/** The v2 code for the address family and transport, and the size of one address. */
+/** TCP over IPv4 and IPv6 in PROXY protocol v2: the family code, and the size of one address. */
 const TCP4 = { code: 0x11, addressBytes: 4 }
 const TCP6 = { code: 0x21, addressBytes: 16 }
 

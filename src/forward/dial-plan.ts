@@ -3,7 +3,9 @@ import type { DialPlan } from '../sdk/dial-stream.ts'
 import type { ClientTlsFiles } from '../net/tls/client-tls-files.ts'
 import type { ForwardConfig, PortConfig } from './settings.ts'
 
-/** Builds the plan for dialling a port's endpoint. `connect` returns the current settings. */
+/**
+ * Builds the dial options for a forwarded port's endpoint. `connect` returns the current settings.
+ */
 export function buildDialPlan(
   { endpointId, target }: Pick<PortConfig, 'endpointId' | 'target'>,
   connect: () => ForwardConfig['connect'],

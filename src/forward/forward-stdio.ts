@@ -17,9 +17,9 @@ interface StdioStreams {
 }
 
 /**
- * `piko forward stdio`: pipes one connection between two streams and an endpoint. Each direction
- * closes independently. Resolves once both have closed, `output` is flushed, and the node has
- * received all of `input`.
+ * `piko forward stdio`: connects standard input and output to an endpoint. Supports half-close.
+ * Resolves once both directions have closed, `output` is flushed, and the node has received all of
+ * `input`.
  */
 export async function forwardStdio(
   endpointId: string,
@@ -53,7 +53,7 @@ export async function forwardStdio(
   // Without half-close support, the service's EOF closes both directions cleanly.
   const hasUnsentInput = input.readableLength + connection.writableLength > 0
   if (cause === undefined && connection.errored === null && !hasUnsentInput) return
-  const text = `the connection to ${endpointId} ended before all input was delivered`
+  const text = `the connection to ${endpointId} closed before all input was delivered`
   throw new PikoError('reset', text, { cause: connection.errored ?? cause })
 }
 

@@ -37,7 +37,10 @@ export class Forward implements Reloadable<ForwardConfig> {
     this.config = { ...this.config, connect: { ...this.config.connect, token, tokenFile } }
   }
 
-  /** Closes every port and aborts its connections, since they could stay open indefinitely. */
+  /**
+   * Closes every port. Open connections are aborted instead of drained, since they could stay open
+   * indefinitely.
+   */
   async shutdown(): Promise<void> {
     await Promise.all(this.ports.map(async (port) => port.close()))
     this.logger.info('forward stopped')
@@ -46,7 +49,7 @@ export class Forward implements Reloadable<ForwardConfig> {
   private createPort(port: PortConfig): ForwardedPort {
     const { addr, endpointId, protocol } = port
     const address = parseLocalAddress(addr)
-    assert(address !== undefined, 'the configured address was validated')
+    assert(address !== undefined, 'the local address must already be validated')
     const { tenantId } = this.config.connect
     return new ForwardedPort({
       address,

@@ -2,7 +2,7 @@ import { isLoopback, parseHostPort, parsePort } from '../std/host-port.ts'
 import type { HostPort } from '../std/host-port.ts'
 
 /** Accepted local address formats, for help and error messages. */
-export const LOCAL_ADDRESS_FORMS = 'a port (7000, on this machine only) or host:port'
+export const LOCAL_ADDRESS_FORMS = 'a port (such as 7000, bound to loopback) or host:port'
 
 /**
  * Parses an address in one of the LOCAL_ADDRESS_FORMS. Returns undefined if it is invalid. A bare
@@ -16,5 +16,6 @@ export function parseLocalAddress(addr: string): HostPort | undefined {
 /** Returns an error unless `addr` is loopback, because the proxy does not authenticate clients. */
 export function validateProxyAddress(addr: string): string | undefined {
   if (isLoopback(parseLocalAddress(addr)?.host ?? '')) return undefined
-  return 'socks listens on loopback only: anyone who can reach the port would use your token'
+  return 'a socks port must listen on a loopback address, because anyone who can reach it can use ' +
+    'your token'
 }

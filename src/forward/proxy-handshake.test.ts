@@ -24,11 +24,11 @@ test.each([
 })
 
 test.each([
-  ['only a password', Buffer.of(5, 1, 2), [5, 255]],
+  ['password-only authentication', Buffer.of(5, 1, 2), [5, 255]],
   ['BIND', socks(2, 0, 1, 10), [5, 7]],
   ['UDP', socks(3, 0, 1, 10), [5, 7]],
-  ['an unknown type of address', socks(1, 0, 2, 10), [5, 8]],
-  ['a name with a line end', named('db\r\nx: y'), [5, 2]],
+  ['an unknown address type', socks(1, 0, 2, 10), [5, 8]],
+  ['a name with a line break', named('db\r\nx: y'), [5, 2]],
   ['an empty name', named(''), [5, 2]],
   ['SOCKS4', Buffer.of(4), [0, 91]],
 ])('readProxyHandshake: rejects %s', (_, bytes, reply) => {
@@ -44,7 +44,7 @@ test.each([
   expect(String(readProxyHandshake(Buffer.from(text)).bytes)).toMatch(`HTTP/1.1 ${status} `)
 })
 
-test('readProxyHandshake: accepts or rejects any input within the size limit', () => {
+test('readProxyHandshake: reaches an accept or reject decision within the size limit for any input', () => {
   fc.assert(
     fc.property(fc.constantFrom(socks(), socks(1, 0, 3)), fc.uint8Array(), (start, rest) => {
       const bytes = Buffer.concat([start, rest], CONNECT_HEAD_BYTES_MAX)

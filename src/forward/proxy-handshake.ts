@@ -3,10 +3,15 @@ import { parseTarget } from '../protocol/target.ts'
 import { formatHostPort, type HostPort } from '../std/host-port.ts'
 import { formatIp } from '../std/ip-address.ts'
 
-/** Builds the reply to a proxy request. Status 200 means connected, and any other is a refusal. */
+/**
+ * Builds the reply to a proxy request. Status 200 means connected; any other status is an error.
+ */
 export type ProxyReply = (status: number, reason?: string) => Buffer
 
-/** The result of parsing a client's first bytes. If `isGreeted`, send SOCKS_GREETING first. */
+/**
+ * The result of parsing a proxy client's first bytes. `isGreeted` is true once the client has sent
+ * a valid SOCKS5 greeting, which the caller must answer with SOCKS_GREETING.
+ */
 export type ProxyHandshake = { readonly isGreeted?: boolean } & (
   | { readonly kind: 'more' }
   | { readonly kind: 'refusal'; readonly bytes: Buffer }
@@ -40,7 +45,7 @@ const SOCKS_REPLIES: Readonly<Record<number, number>> = {
 
 const NEED_MORE = { kind: 'more' } as const
 
-/** Parses everything the client has sent so far as SOCKS5 or, failing that, HTTP CONNECT. */
+/** Parses the bytes received from the client so far as a SOCKS5 or HTTP CONNECT handshake. */
 export function readProxyHandshake(bytes: Buffer): ProxyHandshake {
   // SOCKS4 is unsupported. Reply with its generic "request rejected" code.
   if (bytes[0] === SOCKS_4) return refusal(Buffer.of(0, 91, 0, 0, 0, 0, 0, 0))
@@ -97,7 +102,8 @@ function readConnect(bytes: Buffer): ProxyHandshake {
 }
 
 function httpReply(upstreamStatus: number, reason = ''): Buffer {
-  // A 401 concerns the token of `piko forward`. The client has no credentials to send, so use 403.
+  // An upstream 401 refers to the token of `piko forward`, not to the proxy client's credentials,
+  // so report it as 403.
   const status = upstreamStatus === 401 ? 403 : upstreamStatus
   const line = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\n`
   if (status === 200) return Buffer.from(`${line}\r\n`)

@@ -13,8 +13,9 @@ const HANDSHAKE_TIMEOUT_MS = 10_000
 const LINGER_MS = 500
 
 /**
- * Reads the target that a `piko forward socks` client requests. Bytes after the request stay in the
- * socket. If the client is rejected or times out, closes the connection and returns undefined.
+ * Reads the SOCKS5 or CONNECT request of a `piko forward socks` client. Any bytes after the request
+ * remain unread in the socket. If the request is rejected or times out, closes the connection and
+ * returns undefined.
  */
 export async function readProxyRequest(socket: Socket): Promise<ProxyRequest | undefined> {
   const handshake = await readHandshake(socket)
@@ -55,8 +56,9 @@ async function readHandshake(socket: Socket): Promise<ProxyHandshake> {
 }
 
 /**
- * Maps a dial error to a status. Only Piko's own error statuses pass through, so that a 200 from
- * some other server never reaches the client.
+ * Maps a dial error to the HTTP status for the proxy client. Only Piko's error statuses are passed
+ * through. Anything else becomes 503, so that a 200 from a non-Piko server is never reported as
+ * success.
  */
 function toProxyStatus(error: unknown): number {
   const status = error instanceof PikoError ? (error.status ?? 0) : 0

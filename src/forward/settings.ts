@@ -23,7 +23,7 @@ const portSection = section(
     addr: text({
       required: true,
       allowed: LOCAL_ADDRESS_FORMS,
-      help: `Where to listen: ${LOCAL_ADDRESS_FORMS}.`,
+      help: `Local address to listen on: ${LOCAL_ADDRESS_FORMS}.`,
       check: (addr) => (parseLocalAddress(addr) === undefined ? 'invalid addr' : undefined),
     }),
     endpointId: endpointIdField('Endpoint to connect to.'),
@@ -42,7 +42,8 @@ const portSection = section(
       if (target !== '')
         yield {
           at: 'target',
-          text: 'target is not supported for socks: each client specifies its own',
+          text: '"target" is not supported for socks ports, because each client specifies its ' +
+            'own target',
         }
     },
   },
@@ -63,7 +64,7 @@ const commonFields = {
         basic: true,
         help: 'Tenant that the endpoints belong to.',
       }),
-      ...connectFields('If it fails, the client’s connection is reset.'),
+      ...connectFields('If the attempt fails, the client’s connection is reset.'),
     },
     { help: 'How to connect to Piko.' },
   ),

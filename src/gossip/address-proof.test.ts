@@ -4,7 +4,7 @@ import { AddressProof } from './address-proof.ts'
 
 const EPOCH_MS = 1_000
 
-test('AddressProof: a proof is valid only for its address, during the current and next epoch', () => {
+test('AddressProof: an address validation token is valid only for its address, during the current and next epoch', () => {
   const proof = new AddressProof(seededRandom(1), EPOCH_MS)
   const echo = proof.issue('10.0.0.1:1', 900)
   expect(proof.verify('10.0.0.1:1', echo, 900)).toBe(true)
@@ -13,14 +13,14 @@ test('AddressProof: a proof is valid only for its address, during the current an
   expect(proof.verify('10.0.0.2:1', echo, 900)).toBe(false)
 })
 
-test('AddressProof: rejects 0 and proofs issued by another node', () => {
+test('AddressProof: rejects a zero token and tokens issued by another node', () => {
   const proof = new AddressProof(seededRandom(1), EPOCH_MS)
   const other = new AddressProof(seededRandom(2), EPOCH_MS)
   expect(proof.verify('10.0.0.1:1', other.issue('10.0.0.1:1', 0), 0)).toBe(false)
   expect(proof.verify('10.0.0.1:1', 0, 0)).toBe(false)
 })
 
-test('AddressProof: adjacent addresses get unrelated proofs', () => {
+test('AddressProof: adjacent addresses get uncorrelated tokens', () => {
   const proof = new AddressProof(seededRandom(3), EPOCH_MS)
   const issued = Array.from({ length: 1_000 }, (_, i) => proof.issue(`10.0.0.1:${i}`, 0))
   expect(new Set(issued).size).toBe(1_000)

@@ -1,4 +1,7 @@
-/** A gap of more than this many gossip intervals between two calls counts as a process stall. */
+/**
+ * A gap of more than this many gossip intervals between two clock readings counts as a process
+ * stall.
+ */
 const STALL_INTERVALS = 10
 
 /**
@@ -6,7 +9,7 @@ const STALL_INTERVALS = 10
  * loop is stalled or its machine is suspended, so missing heartbeats during that time say nothing
  * about its peers. A gap longer than `stallMs` counts as one interval, and a backward jump as zero.
  *
- *     host   0──100──200───────────(stalled)──────────9000──9100
+ *     caller 0──100──200───────────(stalled)──────────9000──9100
  *     awake  0──100──200─────────────────────────────▶ 300───400
  *
  * A gap counts as one interval rather than zero so that time still advances on a node that stalls
@@ -30,7 +33,10 @@ export class AwakeClock {
     return this.awakeMs
   }
 
-  /** Advances the clock from the host's `nowMs`. Returns true on a stall or a backward jump. */
+  /**
+   * Advances the clock to the caller's time `nowMs`. Returns true if it detects a process stall or
+   * a backward clock jump.
+   */
   observe(nowMs: number): boolean {
     const gap = nowMs - this.lastNowMs
     this.lastNowMs = nowMs
@@ -39,7 +45,7 @@ export class AwakeClock {
     return isDiscontinuous
   }
 
-  /** Converts a time on this clock to the host's clock. */
+  /** Converts a stall-adjusted time back to the caller's clock. */
   toHostTime(nowMs: number): number {
     return this.lastNowMs + (nowMs - this.awakeMs)
   }

@@ -1,7 +1,7 @@
 /**
  * Computes the 32-bit FNV-1a hash of `bytes` from offset `start`. It detects corrupt or truncated
  * messages, which matters because the UDP checksum is optional over IPv4 (RFC 768). It does not
- * protect against forgery: for that, the host encrypts and authenticates packets.
+ * protect against forgery: for that, the caller encrypts and authenticates packets.
  */
 export function checksum(bytes: Uint8Array, start: number): number {
   let hash = 0x811c9dc5

@@ -37,14 +37,14 @@ function knownPeer(): { cluster: ClusterState; types: () => string[] } {
 
 const DEATH_NOTICE: DigestEntry = { ...digestEntry('n2', 0), liveness: 'dead', version: 0 }
 
-test('ClusterState: ignores a death notice for a peer with a recent heartbeat', () => {
+test('ClusterState: ignores a report that a peer is dead if the peer has a recent heartbeat', () => {
   const { cluster, types } = knownPeer()
   cluster.applyDigestEntry(DEATH_NOTICE, HEARD_MS + BEAT_MS)
   expect(cluster.peer('n2')?.status).toBe('reachable')
   expect(types()).toEqual(['joined'])
 })
 
-test('ClusterState: accepts a death notice for a peer whose heartbeats have stopped', () => {
+test("ClusterState: accepts a report that a peer is dead if the peer's heartbeats have stopped", () => {
   const { cluster, types } = knownPeer()
   cluster.applyDigestEntry(DEATH_NOTICE, SILENT_MS)
   expect(cluster.peer('n2')).toBeUndefined()
@@ -76,7 +76,7 @@ test('ClusterState: a digest entry without a heartbeat neither adds nor replaces
   expect(types()).toEqual(['joined'])
 })
 
-test('ClusterState: heartbeats buffered during a local stall do not revive a peer', () => {
+test('ClusterState: heartbeats buffered while the local process was stalled do not mark a peer as reachable again', () => {
   const { cluster, types } = knownPeer()
   cluster.detectFailures(SILENT_MS, 1)
   cluster.markStale(SILENT_MS)

@@ -15,8 +15,8 @@ import { Tombstones, type Tombstone } from './tombstones.ts'
  *
  * A digest entry alone never adds a peer, and neither does an incarnation covered by a tombstone.
  *
- * Versions, heartbeats, life numbers, generations and tombstones only move forward, so the state
- * converges regardless of message order and duplication.
+ * Versions, heartbeats, generations, incarnation numbers and tombstones only move forward, so the
+ * state converges regardless of message order and duplication.
  */
 export class ClusterState {
   readonly self: LocalNode
@@ -25,7 +25,8 @@ export class ClusterState {
   private readonly config: GossipConfig
   private readonly emit: (event: MembershipEvent) => void
   /**
-   * Messages received before this time may be stale: they may have been buffered during a stall.
+   * Messages received before this time are treated as stale, because they may have been buffered
+   * during a process stall.
    */
   private staleUntilMs = 0
 
@@ -52,7 +53,10 @@ export class ClusterState {
     return id === this.self.id ? this.self : this.peersById.get(id)
   }
 
-  /** Applies a digest entry. Digest entries carry no keys; those arrive in node deltas. */
+  /**
+   * Updates a node's liveness from a gossip digest entry. Key-value updates arrive separately, in
+   * deltas.
+   */
   applyDigestEntry(digestEntry: DigestEntry, nowMs: number): void {
     if (digestEntry.id === this.self.id) this.self.observeDigestEntry(digestEntry)
     else if (digestEntry.liveness !== 'alive') this.applyDeathNotice(digestEntry, nowMs)
@@ -74,7 +78,7 @@ export class ClusterState {
 
   /**
    * Marks peers with overdue heartbeats as unreachable, and removes peers that have been
-   * unreachable or departed for longer than `forgetAfterMs`.
+   * unreachable or departed for longer than `removeAfterMs`.
    */
   detectFailures(nowMs: number, timeoutMultiplier: number): void {
     for (const peer of this.peersById.values()) {
@@ -110,7 +114,10 @@ export class ClusterState {
     return behind
   }
 
-  /** Whether the local node has the keys up to the entry's version, or does not need them. */
+  /**
+   * Whether the local replica of a node is up to date with `digestEntry`. Also true if no replica
+   * is needed, for example because the node is dead.
+   */
   isCaughtUpWith(digestEntry: DigestEntry): boolean {
     const { id, generation, liveness, heartbeat, version } = digestEntry
     if (liveness !== 'alive' || heartbeat === 0 || id === this.self.id) return true
@@ -121,8 +128,8 @@ export class ClusterState {
   }
 
   /**
-   * Whether the entry describes an unknown process that the sender reports as alive and that has no
-   * tombstone.
+   * Whether the digest entry describes a peer to add: one that is reported alive, is not yet known,
+   * and has no tombstone.
    */
   isNewPeer(digestEntry: DigestEntry, nowMs: number): boolean {
     if (digestEntry.liveness !== 'alive' || digestEntry.heartbeat === 0) return false

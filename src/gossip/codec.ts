@@ -44,8 +44,8 @@ export type MessageKind = (typeof MESSAGE_KINDS)[number]
 export interface Message {
   readonly kind: MessageKind
   /**
-   * An address validation cookie. The receiver returns it as `echo` to prove that it can receive
-   * packets at its address.
+   * An address validation cookie. The receiver returns it as `echo` to prove that its source
+   * address is not spoofed.
    */
   readonly proof: number
   readonly echo: number
@@ -57,7 +57,7 @@ export interface Message {
   readonly nodeDeltas: readonly NodeDelta[]
 }
 
-/** Monotonic counters of the items written or read, for metrics. */
+/** Cumulative counts of the digest and key-value entries sent or received, for metrics. */
 export interface ItemCounters {
   digestEntries: number
   /** The number of key-value entries in node deltas. */
@@ -111,8 +111,9 @@ export class MessageWriter {
   }
 
   /**
-   * Writes the changes after `readerVersion`. Returns the version that the reader will have after
-   * applying them, which is `readerVersion` if nothing fit.
+   * Writes a node's changes that are newer than `readerVersion`, the receiver's version. Returns
+   * the version that the receiver will reach, which is `readerVersion` if no change fit in the
+   * packet.
    */
   writeNodeDelta(digestEntry: DigestEntry, state: NodeState, readerVersion: number): number {
     const { reachedVersion, entryCount } = writeNodeDelta(

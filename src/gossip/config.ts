@@ -3,20 +3,19 @@ import { isIpAddress, parseHostPort } from '../std/host-port.ts'
 
 /** Gossiper configuration. The defaults suit clusters of up to 100 nodes. */
 export interface GossipConfig {
-  /**
-   * The advertised IP address and port of this node. Hostnames must be resolved by the host first.
-   */
+  /** The advertised IP address and port of this node. The caller must resolve hostnames first. */
   readonly address: string
   /**
    * The wall-clock time at process start. Orders successive processes that use the same node ID.
    */
   readonly generation: number
-  /** The configured seed addresses or hostnames. The host re-resolves them periodically. */
+  /** The configured seed addresses or hostnames. The caller re-resolves them periodically. */
   readonly join: readonly string[]
 
   readonly intervalMs: number
   /**
-   * The number of evenly spaced exchanges per interval. Two halve the propagation time of a change.
+   * The number of gossip exchanges per interval, evenly spaced. Doubling it halves the time that a
+   * change takes to propagate.
    */
   readonly exchangesPerInterval: number
   /** The maximum packet size, including encryption overhead. */
@@ -25,9 +24,7 @@ export interface GossipConfig {
   readonly packetOverheadBytes: number
   /** The maximum number of packets per response. Remaining changes wait for the next exchange. */
   readonly packetsPerAnswerMax: number
-  /**
-   * If a peer is at least this many versions ahead, this node syncs over a stream instead of UDP.
-   */
+  /** The version lag at which this node switches from UDP gossip to a full state sync over TCP. */
   readonly syncVersionsMin: number
   readonly syncTimeoutMs: number
   readonly syncBytesMax: number
@@ -38,9 +35,12 @@ export interface GossipConfig {
   readonly unreachableAfterMaxMs: number
   /** How long an unreachable or departed node stays in the member list before it is removed. */
   readonly forgetAfterMs: number
-  /** How long the tombstone of a dead incarnation is kept. */
+  /** The TTL of a dead node's tombstone. */
   readonly tombstoneMs: number
-  /** How long the tombstone of a deleted key is kept. A peer that lags further gets a snapshot. */
+  /**
+   * The TTL of a deleted key's tombstone. A peer that lags by more than this receives a full
+   * snapshot.
+   */
   readonly deletedKeyMs: number
   readonly rejoinIntervalMs: number
 }
@@ -71,11 +71,12 @@ export const KEY_BYTES_MAX = 512
 export const VALUE_BYTES_MAX = 256
 export const NODES_MAX = 1_024
 export const TOMBSTONES_MAX = 2_048
-/** Counts both the live and the deleted keys of a node. */
+/** The maximum number of keys per node, including tombstones. */
 export const ENTRIES_PER_NODE_MAX = 65_536
 
 /**
- * The smallest packet that can carry any single entry together with the header and a digest entry.
+ * The minimum packet payload size. It fits the header, one digest entry and the largest possible
+ * key-value entry.
  */
 const PACKET_BYTES_MIN = 1_100
 
@@ -86,7 +87,7 @@ export function checkGossipConfig(config: GossipConfig): void {
   const payloadBytes = config.packetBytesMax - config.packetOverheadBytes
   assert(
     payloadBytes >= PACKET_BYTES_MIN,
-    `packets must allow at least ${PACKET_BYTES_MIN} payload bytes`,
+    `the packet size must leave at least ${PACKET_BYTES_MIN} bytes for the payload`,
   )
   assert(isGossipAddress(config.address), 'the gossip address must be an IP address and port')
   assert(

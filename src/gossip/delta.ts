@@ -17,15 +17,15 @@ export interface NodeDelta {
 }
 
 /**
- * Flag set if the delta brings the reader up to the sender's version, which may be higher than the
- * version of the last entry.
+ * Marks a delta that was not truncated. It brings the receiver up to the sender's version, which
+ * may be higher than the version of the last entry.
  */
 const COMPLETE = 0x04
 const DELETED = 0x01
 
 /** Describes how much of a node delta was written. */
 export interface WrittenDelta {
-  /** The reader's version after applying the delta. Unchanged if nothing fit. */
+  /** The receiver's version after applying the delta. Unchanged if no entry fit in the packet. */
   readonly reachedVersion: number
   readonly entryCount: number
 }
@@ -65,7 +65,8 @@ export function writeNodeDelta(
 }
 
 /**
- * Writes entries until one does not fit. `reachedVersion` is the version of the last one written.
+ * Writes entries until the packet is full. `reachedVersion` is the version of the last entry
+ * written.
  */
 function writeEntries(
   writer: ByteWriter,

@@ -4,7 +4,8 @@ import { NODE_ID_BYTES_MAX } from './config.ts'
 import type { Incarnation } from './incarnation.ts'
 
 /**
- * `dead` is declared by other nodes, `left` by the node itself. Both are final for an incarnation.
+ * A node's gossiped liveness. `dead` means that peers declared it failed, and `left` that it shut
+ * down gracefully. Both are final for an incarnation.
  */
 export type Liveness = 'alive' | 'dead' | 'left'
 
@@ -37,7 +38,7 @@ export function buildDigestEntryTag(item: number, digestEntry: DigestEntry): num
   return item | LIVENESS_VALUES.indexOf(digestEntry.liveness)
 }
 
-/** Writes the fields that follow the tag. */
+/** Encodes a digest entry, excluding its tag byte. */
 export function writeDigestEntry(writer: ByteWriter, digestEntry: DigestEntry): void {
   writer.text(digestEntry.id)
   writer.varint(digestEntry.generation)
@@ -46,7 +47,10 @@ export function writeDigestEntry(writer: ByteWriter, digestEntry: DigestEntry): 
   writer.varint(digestEntry.heartbeat)
 }
 
-/** Reads the fields that follow the tag. Returns undefined if they are malformed. */
+/**
+ * Decodes a digest entry whose tag byte has already been read. Returns undefined if it is
+ * malformed.
+ */
 export function readDigestEntry(reader: ByteReader, tag: number): DigestEntry | undefined {
   const liveness = LIVENESS_VALUES[tag & LIVENESS_MASK]
   const id = reader.text(NODE_ID_BYTES_MAX)

@@ -18,14 +18,15 @@ export interface Entry {
 }
 
 /**
- * Holds a node's gossip address. It is always the first entry, so even a partial replica has it.
+ * The reserved key for a node's gossip address. It is always the node's first entry, so even a
+ * partial replica contains it.
  */
 export const ADDRESS_KEY = '_address'
 
 /**
- * Holds the generation that a process started with. It is set, as the second entry, only after the
- * process had to bump its generation. When two processes use the same ID, the one that started
- * first keeps it.
+ * The reserved key for a process's initial generation (its start time). It is set, as the second
+ * entry, only after the process has bumped its generation. In an ID conflict, the process that
+ * started first keeps the ID.
  */
 export const STARTED_KEY = '_started'
 

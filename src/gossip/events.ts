@@ -18,13 +18,13 @@ export type MembershipEvent =
   | { readonly type: 'deleted'; readonly id: string; readonly key: string }
   | ({ readonly type: 'expired'; readonly id: string } & Incarnation)
   /**
-   * The local node moved to a new incarnation, because it was declared dead or learned of a newer
-   * process with its ID.
+   * The local node incremented its incarnation, either to refute being declared dead or to
+   * supersede a newer process with the same ID.
    */
   | ({ readonly type: 'reborn'; readonly id: string } & Incarnation)
   /**
-   * The local node claimed its ID and now advertises itself. Until then it only probes whether the
-   * ID is free.
+   * The local node has claimed its node ID and started advertising itself. Before this event it
+   * only checks for ID conflicts.
    */
   | ({ readonly type: 'claimed'; readonly id: string } & Incarnation)
   /** ID conflict: another live process is using the local node's ID or trying to claim it. */
@@ -34,8 +34,8 @@ export type MembershipEvent =
       /** The gossip address of the other process, or '' if unknown. */
       readonly address: string
       /**
-       * Whether the local node is waiting for the ID, keeps it, or has left the cluster to give it
-       * up.
+       * How the conflict is resolved: the local node waits for the ID to become free, keeps the ID,
+       * or gives it up by leaving the cluster.
        */
       readonly outcome: 'waits' | 'keeps' | 'yields'
     }

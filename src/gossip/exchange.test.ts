@@ -47,7 +47,7 @@ test('Exchange: marks a digest that lists all peers as complete', () => {
   expect(ask?.digestEntries).toHaveLength(6)
 })
 
-test('Exchange: an answer forwards the heartbeat of a third node', () => {
+test('Exchange: a digest reply forwards the heartbeat of a third node', () => {
   const { cluster, exchange } = clusterOf(2)
   const [peer] = cluster.peers()
   const heard = { ...(peer?.digestEntry() ?? expect.fail('no peer')), heartbeat: 7 }

@@ -55,7 +55,7 @@ export class Exchange {
     return writer.finish()
   }
 
-  /** Builds the full digest that starts a sync over a stream. */
+  /** Builds the full digest that starts a state sync over TCP. */
   buildSyncAsk(): Uint8Array {
     const writer = new MessageWriter(
       { kind: 'sync-ask', proof: 0, echo: 0 },
@@ -70,8 +70,8 @@ export class Exchange {
   }
 
   /**
-   * Builds the answer to a digest. `bytesMax` limits its size until the sender's address is
-   * validated.
+   * Builds the response to a digest. `bytesMax` is the anti-amplification limit, which applies
+   * until the sender's address is validated.
    */
   answer(proofs: Proofs, ask: Message, nowMs: number, bytesMax: number): Uint8Array[] {
     const payloadBytes = this.getPayloadBytesMax()
@@ -108,13 +108,14 @@ export class Exchange {
   }
 
   /**
-   * Starts at a random peer, so that successive digests cover a cluster too large for one packet.
+   * Writes the local digest. It starts at a random peer because a large cluster does not fit in one
+   * packet, and successive digests must cover all nodes.
    */
   private writeDigest(writer: MessageWriter): void {
     const { self } = this.cluster
     writer.digestEntry(self.digestEntry())
-    // Until its ID is claimed, the node asks only about that ID, so the digest is not marked
-    // complete.
+    // A node that has not claimed its ID yet only checks for an ID conflict, so it sends a partial
+    // digest.
     if (!self.isClaimed) return
     const peers = [...this.cluster.peers()]
     const start = randomBelow(this.random, Math.max(1, peers.length))
@@ -210,8 +211,8 @@ function indexLatestById(digestEntries: readonly DigestEntry[]): ReadonlyMap<str
 }
 
 /**
- * Whether to send our digest entry: it is newer than the peer's, or shows that we are missing
- * changes.
+ * Whether to send the local digest entry to a peer. True if the entry is newer than the peer's, or
+ * if the local replica is missing changes.
  */
 function shouldSendDigestEntry(ours: DigestEntry, theirs: DigestEntry): boolean {
   if (ours.generation !== theirs.generation) return ours.generation > theirs.generation
@@ -219,7 +220,7 @@ function shouldSendDigestEntry(ours: DigestEntry, theirs: DigestEntry): boolean 
     ours.heartbeat > theirs.heartbeat ||
     ours.version < theirs.version ||
     ours.life > theirs.life ||
-    // This also acknowledges a leaving node's leave notice.
+    // Echoing `left` back to a leaving node acknowledges its leave message.
     ours.liveness === 'left'
   )
 }

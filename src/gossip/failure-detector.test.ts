@@ -40,7 +40,7 @@ test('LocalHealth: late ticks raise the timeout multiplier and on-time ticks low
   expect(health.timeoutMultiplier).toBe(1)
 })
 
-test('AwakeClock: counts a stall as one interval and a backward jump as zero', () => {
+test('AwakeClock: advances by one interval across a process stall, and not at all on a backward clock jump', () => {
   const clock = new AwakeClock(5_000, 100)
   expect(clock.observe(5_900)).toBe(false)
   expect(clock.nowMs).toBe(900)

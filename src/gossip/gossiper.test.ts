@@ -110,7 +110,7 @@ test('Gossiper: detects a join address that loops back to itself and contacts it
   expect(streams).toEqual([virtual])
 })
 
-test('Gossiper: does not mistake a packet from another process with the same ID for its own', () => {
+test('Gossiper: a packet from another process with the same node ID is not mistaken for a looped-back packet', () => {
   const cluster = new Cluster()
   const node = cluster.add('n1')
   const double = new Cluster().add('n1')
@@ -223,7 +223,8 @@ test.each([
   ['ticks late', 500, ['joined']],
   ['ticks on time', 0, ['joined', 'unreachable']],
 ])(
-  'Gossiper: failure detection after six seconds without heartbeats on a node that %s',
+  'Gossiper: after six seconds without heartbeats, emits the expected peer events on a node ' +
+    'that %s',
   (_what, latenessMs, types) => {
     const { cluster, first } = pair()
     for (const end = cluster.nowMs + 6_000; cluster.nowMs < end;) {
@@ -311,7 +312,7 @@ test('Gossiper: no packet exceeds the maximum size, including encryption overhea
 test.each([
   ['few keys, in packets', 5],
   ['many keys, over several packets and streams', 3_000],
-])('Gossiper: sender and receiver report the same item counts: %s', (_what, keyCount) => {
+])("Gossiper: the sender's sent counters equal the receiver's received counters: %s", (_what, keyCount) => {
   const { cluster, first, second } = pair()
   for (let i = 0; i < keyCount; i++) first.upsertLocal(`endpoint:${i}`, '1')
   cluster.run(2_000)

@@ -14,7 +14,7 @@ import { LocalNode } from './local-node.ts'
 import { PeerSelector } from './peer-selector.ts'
 import { RejoinScheduler } from './rejoin-scheduler.ts'
 
-/** The I/O operations that the host provides to a Gossiper. */
+/** The I/O operations that the caller must provide to a Gossiper. */
 export interface GossipHost {
   /** Sends one datagram. Delivery is not guaranteed. */
   send(address: string, packet: Uint8Array): void
@@ -29,7 +29,10 @@ export interface GossipHost {
 export interface GossiperOptions {
   readonly id: string
   readonly config: GossipConfig
-  /** Must be unpredictable in production, because it generates the key for address proofs. */
+  /**
+   * The random number generator. Must be cryptographically secure in production, because it
+   * generates the key for address validation cookies.
+   */
   readonly random: Random
   readonly host: GossipHost
 }
@@ -40,13 +43,16 @@ const CONTACTS_MAX = 64
 const LOOPED_ADDRESSES_MAX = 256
 /** Tolerance for timers that fire slightly early and for floating-point rounding. */
 const TIMER_SLACK_MS = 1
-/** A node with peers expects to receive a datagram within this many intervals. */
+/**
+ * The receive timeout, in gossip intervals. A node that has peers expects a datagram within this
+ * time.
+ */
 const RECEIVE_TIMEOUT_INTERVALS = 5
 
 /**
  * The sans-I/O gossip state machine of one node. It takes bytes and `nowMs` as input and acts by
- * calling the host. The caller must call `tick` at `deadline`, and re-read `deadline` after every
- * call. `nowMs` should be monotonic. Clock jumps delay failure detection but are otherwise
+ * calling its GossipHost. The caller must call `tick` at `deadline`, and re-read `deadline` after
+ * every call. `nowMs` should be monotonic. Clock jumps delay failure detection but are otherwise
  * harmless.
  */
 export class Gossiper {
@@ -64,7 +70,8 @@ export class Gossiper {
   private readonly peerSelector: PeerSelector
   private readonly claim: IdClaim
   /**
-   * The latest proof received from each address, to be echoed back. Evicts the oldest entry first.
+   * The latest address validation cookie received from each address, to be echoed back. The oldest
+   * entry is evicted first.
    */
   private readonly echoes = new Map<string, number>()
   /** The addresses of the peers that acknowledged the local node's leave notice. */
@@ -86,7 +93,8 @@ export class Gossiper {
     this.clock = new AwakeClock(nowMs, config.intervalMs)
     this.lastReceivedMs = this.clock.nowMs
     this.health = new LocalHealth(config.intervalMs)
-    // Proofs expire before a dead peer is removed, so a replayed packet cannot resurrect it.
+    // Address validation cookies expire before a dead peer is removed, so a replayed packet cannot
+    // resurrect that peer.
     this.proof = new AddressProof(random, config.forgetAfterMs / 2)
     this.cluster = new ClusterState(new LocalNode(id, config, random), config, (event) => {
       this.host.event(event)
@@ -129,7 +137,8 @@ export class Gossiper {
   }
 
   /**
-   * Returns when the peer will be removed, on the host's clock, or undefined if it is reachable.
+   * Returns when the peer will be removed, in the caller's time base, or undefined if the peer is
+   * reachable.
    */
   getExpiryTime(id: string): number | undefined {
     const peer = this.cluster.peer(id)
@@ -138,15 +147,16 @@ export class Gossiper {
   }
 
   /**
-   * While this node waits to claim its ID, the address of the live process that currently holds it.
+   * The address of another live process that is using this node's ID. Defined only while this node
+   * is waiting to claim the ID.
    */
   get idHolder(): string | undefined {
     return this.cluster.self.isClaimed ? undefined : this.claim.getHolder(this.clock.nowMs)
   }
 
   /**
-   * Claims the ID without waiting for a peer's answer, unless another live process is known to hold
-   * it.
+   * Lets this node claim its node ID without confirmation from a peer, unless another live process
+   * is known to be using the ID.
    */
   bootstrap(): void {
     this.claim.bootstrap()
@@ -180,7 +190,8 @@ export class Gossiper {
     const chosen = [...missing.slice(start), ...missing.slice(0, start)].slice(0, CONTACTS_MAX)
     this.sought = chosen
     for (const address of chosen) this.contactJoinAddress(address)
-    // Contact the ID's holder directly to get an up-to-date answer and to tell it our address.
+    // Contact the conflicting process directly, to check that it is still alive and to give it this
+    // node's address.
     const { idHolder: holder = '' } = this
     if (holder === '') return
     this.ask(holder)
@@ -248,7 +259,8 @@ export class Gossiper {
     this.lastReceivedMs = this.clock.nowMs
     const isValidated = this.proof.verify(from, message.echo, this.clock.nowMs)
     // Ignore the contents of a packet from an unvalidated address, since it may be replayed or
-    // spoofed. The answer is no larger than the request and carries a proof for the sender to echo.
+    // spoofed. To prevent amplification, the response is no larger than the request. It carries a
+    // cookie for the sender to echo.
     if (message.kind === 'ask') {
       if (isValidated) this.applyMessage(message)
       this.answer(from, message, isValidated ? Infinity : bytes)
@@ -271,7 +283,7 @@ export class Gossiper {
    */
   private contactJoinAddress(address: string): void {
     const isLooped = this.loopedAddresses.has(address)
-    // A stream carries the full digest, so an ID missing from the answer is unknown to that peer.
+    // A TCP sync returns the full digest, so it proves whether the peer knows this node's ID.
     if (isLooped || !this.cluster.self.isClaimed) {
       this.host.requestSync(address, this.exchange.buildSyncAsk())
     }
@@ -279,9 +291,9 @@ export class Gossiper {
   }
 
   /**
-   * Whether the message is this node's own `ask`, looped back. A digest starts with its sender's
-   * entry, and only this process can have issued the proof, which also identifies the address that
-   * the packet was sent to.
+   * Whether the message is this node's own digest request, looped back by the network. The first
+   * digest entry identifies the sender. The address validation cookie confirms that this process
+   * sent the packet, and identifies the destination address.
    */
   private isLoopedBack({ kind, digestEntries: [sender], proof }: Message): boolean {
     const { self } = this.cluster
@@ -316,13 +328,19 @@ export class Gossiper {
     this.sendAll(from, this.exchange.answer(proofs, ask, this.clock.nowMs, bytesMax))
   }
 
-  /** Until its ID is claimed, a node inspects messages only for information about that ID. */
+  /**
+   * Checks a message for an ID conflict. Until the node has claimed its ID, it ignores all other
+   * content.
+   */
   private trackIdHolder(message: Message): void {
     this.claim.handleMessage(message, this.clock.nowMs)
     if (this.idHolder === undefined) this.cluster.self.observeMessage(message)
   }
 
-  /** Reports another process that is probing for this node's ID but has not claimed it. */
+  /**
+   * Emits an ID conflict event if the message comes from a starting process that wants this node's
+   * ID.
+   */
   private reportIdProbe(from: string, { kind, digestEntries: [sender] }: Message): void {
     const { self } = this.cluster
     if (kind !== 'ask' || !self.isClaimed || sender?.id !== self.id) return
@@ -352,7 +370,10 @@ export class Gossiper {
     for (let i = 0; i < LEAVE_FANOUT; i++) this.gossipWithNextPeer()
   }
 
-  /** Starts a sync over a stream if this node is far behind. Only one sync runs at a time. */
+  /**
+   * Starts a state sync over TCP if this node is far behind the sender. Only one sync runs at a
+   * time.
+   */
   private syncIfBehind(from: string, message: Message): void {
     const { nowMs } = this.clock
     const { self } = this.cluster
@@ -373,7 +394,7 @@ export class Gossiper {
     if (peer !== undefined) this.ask(peer.address)
   }
 
-  /** Retries unreachable peers and asks the host to re-resolve the join addresses. */
+  /** Retries unreachable peers and asks the caller to re-resolve the join addresses. */
   private retryLostPeers(nowMs: number): void {
     for (const address of this.rejoin.dueAddresses(nowMs)) this.ask(address)
     for (const joinAddress of this.rejoin.dueJoinAddresses(nowMs)) this.host.resolve(joinAddress)

@@ -17,14 +17,14 @@ function answerOf(digestEntries: readonly DigestEntry[], address?: string): Mess
   return { ...head, syncAdvised: false, digestEntries, nodeDeltas }
 }
 
-test('IdClaim: an ID that is unknown to a member can be claimed immediately', () => {
+test('IdClaim: a node ID can be claimed immediately if a cluster member does not know it', () => {
   const claim = new IdClaim('n', CONFIG)
   expect(claim.canClaim(0)).toBe(false)
   claim.handleMessage(answerOf([digestEntry('peer', 1)]), 0)
   expect(claim.canClaim(0)).toBe(true)
 })
 
-test('IdClaim: an ID cannot be claimed while a member reports a live holder at another address', () => {
+test('IdClaim: a node ID cannot be claimed while a member reports it in use by a live node at another address', () => {
   const claim = new IdClaim('n', CONFIG)
   claim.bootstrap()
   claim.handleMessage(answerOf([digestEntry('peer', 1), digestEntry('n', 1)], '10.0.0.2:8003'), 0)
@@ -46,13 +46,13 @@ test('IdClaim: a previous process at the same address does not block the claim',
   expect(claim.canClaim(0)).toBe(true)
 })
 
-test('IdClaim: claims the ID after three intervals if only other starting nodes answer', () => {
+test('IdClaim: claims the node ID after three intervals if the only replies come from nodes that are still starting', () => {
   const claim = new IdClaim('n', CONFIG)
   claim.handleMessage(answerOf([digestEntry('peer', 0)]), 0)
   expect([claim.canClaim(299), claim.canClaim(300)]).toEqual([false, true])
 })
 
-test('IdClaim: a datagram that omits the ID does not prove that it is free', () => {
+test('IdClaim: a datagram that omits the node ID does not prove that the ID is unused', () => {
   const claim = new IdClaim('n', CONFIG)
   claim.handleMessage({ ...answerOf([digestEntry('peer', 1)]), kind: 'answer' }, 0)
   claim.handleMessage(answerOf([digestEntry('n', 0)]), 0)

@@ -19,7 +19,7 @@ export interface IdClaimConfig {
  *     a member knows of no live process with the ID       ──▶ claim immediately
  *     a member reports a live process at another address  ──▶ wait until no member does
  *     only other starting nodes answer                    ──▶ claim after three intervals
- *     no node answers, and the host calls bootstrap       ──▶ claim immediately
+ *     no node answers, and bootstrap() is called          ──▶ claim immediately
  */
 export class IdClaim {
   private readonly id: string
@@ -39,8 +39,8 @@ export class IdClaim {
   }
 
   /**
-   * Updates the claim from a received message. Only a sync answer is complete enough to prove that
-   * the ID is free.
+   * Checks a received message for another process that uses this node's ID. Only a TCP sync
+   * response has the full digest needed to prove that the ID is free.
    */
   handleMessage(message: Message, nowMs: number): void {
     const address = this.findHolder(message)

@@ -16,7 +16,7 @@ export interface Incarnation {
    * process with the same ID had a higher generation.
    */
   readonly generation: number
-  /** How many times this process has refuted its own death, like SWIM's incarnation number. */
+  /** The SWIM incarnation number: how many times this process has refuted being declared dead. */
   readonly life: number
 }
 
@@ -33,7 +33,10 @@ export interface TerminatedIncarnation extends Incarnation {
   readonly left: boolean
 }
 
-/** Whether the termination of `terminated` implies that `incarnation` has terminated too. */
+/**
+ * Whether `incarnation` must be dead, given that `terminated` is. True if it is the same or an
+ * older incarnation.
+ */
 export function isTerminatedBy(
   incarnation: Incarnation,
   terminated: TerminatedIncarnation,

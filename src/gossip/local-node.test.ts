@@ -29,7 +29,7 @@ function seen(changes: Partial<DigestEntry>): DigestEntry {
   }
 }
 
-test('LocalNode: refutes a death notice by incrementing its life number and keeps its state', () => {
+test('LocalNode: refutes a report of its own death by incrementing its `life` counter, and keeps its state', () => {
   const node = newNode()
   const { state } = node
   node.observeDigestEntry(seen({ liveness: 'dead', version: 0 }))
@@ -111,7 +111,7 @@ test('LocalNode: a previous process at the same address is not an ID conflict', 
   expect(node.refute(0)).toBe(true)
 })
 
-test('LocalNode: waits for the address of a newer live process before responding', () => {
+test('LocalNode: neither refutes nor reports an ID conflict until it knows the address of the newer process', () => {
   const node = newNode()
   node.observeDigestEntry(seen({ generation: 105 }))
   expect([node.takeConflict(), node.refute(0)]).toEqual([undefined, false])
@@ -127,7 +127,7 @@ test('LocalNode: backs off between generation bumps when two processes compete f
   expect(times.length).toBeLessThan(12)
 })
 
-test('LocalNode: two processes that bump past the same generation pick different values', () => {
+test('LocalNode: two processes that bump the same generation choose different new generations', () => {
   const taken = [1, 2].map((seed) => {
     const node = new LocalNode('n', config, seededRandom(seed))
     node.observeDigestEntry(seen({ generation: 105, liveness: 'dead' }))
@@ -157,6 +157,6 @@ test('LocalNode: at the key limit, garbage-collects tombstones before rejecting 
 
 test('LocalNode: throws on reserved and oversized keys', () => {
   const node = newNode()
-  expect(() => node.upsert('_address', 'x')).toThrow('belongs to gossip')
+  expect(() => node.upsert('_address', 'x')).toThrow('reserved for the gossip protocol')
   expect(() => node.upsert('k'.repeat(600), 'x')).toThrow('too long')
 })

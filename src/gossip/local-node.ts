@@ -16,19 +16,20 @@ import type { StateDelta } from './node-state.ts'
 import { utf8Length } from './utf8.ts'
 
 /**
- * A higher generation cannot be a real timestamp and would leave no room for further increments.
+ * The maximum generation. A higher value cannot be a real timestamp and would leave no room for
+ * further increments.
  */
 const GENERATION_MAX = 2 ** 52
 
 /**
- * A process bumps its generation by a random amount past the higher one that it observed. This
- * keeps two processes that bump concurrently from picking the same generation for different state.
+ * The maximum random increment when a process bumps its generation. The increment is random so that
+ * two processes that bump concurrently do not pick the same generation.
  */
 const GENERATION_STEP_MAX = 1_000_000
 
 /**
- * Refutations back off exponentially, because two processes with the same ID could otherwise refute
- * each other forever.
+ * The initial backoff between refutations. Without exponential backoff, two processes with the same
+ * ID could refute each other in a tight loop.
  */
 const REFUTE_DELAY_MIN_MS = 200
 const REFUTE_DELAY_MAX_MS = 60_000
@@ -77,7 +78,7 @@ export class LocalNode implements Incarnation {
   constructor(id: string, config: GossipConfig, random: Random) {
     assert(
       id !== '' && utf8Length(id) <= NODE_ID_BYTES_MAX,
-      'a node ID must be non-empty and within the length limit',
+      'the node ID must not be empty or exceed the length limit',
     )
     this.id = id
     this.address = config.address
@@ -147,9 +148,9 @@ export class LocalNode implements Incarnation {
   }
 
   /**
-   * Returns this node's digest entry. Until the ID is claimed, the generation and version are 0,
-   * which makes every peer (including older releases) answer with all it knows about the ID and
-   * store nothing.
+   * Returns this node's digest entry. Until the node ID is claimed, the generation and version are
+   * 0. Every peer, including older releases, then responds with what it knows about the ID and does
+   * not store the entry.
    */
   digestEntry(): DigestEntry {
     const { id, generation, life, heartbeat } = this
@@ -167,14 +168,19 @@ export class LocalNode implements Incarnation {
     return conflict
   }
 
-  /** Records what a peer reports about this node. Any response happens later, in `refute`. */
+  /**
+   * Records a peer's digest entry for the local node. If the entry is wrong, `refute` corrects it
+   * on a later tick.
+   */
   observeDigestEntry(digestEntry: DigestEntry): void {
-    // For a newer live process, wait for its keys, which carry its address and start time.
+    // If a newer live process has this ID, wait for its delta, which contains its address and start
+    // time.
     if (!this.isNewerLiveProcess(digestEntry)) this.scheduleRefutation(digestEntry)
   }
 
   /**
-   * Records a peer's report that includes keys, which reveal whether it describes another process.
+   * Records a peer's delta for the local node ID. The address in the delta reveals whether another
+   * process is using the ID.
    */
   observeNodeDelta(digestEntry: DigestEntry, delta: StateDelta): void {
     if (!this.isNewerLiveProcess(digestEntry) || delta.from !== 0) return
@@ -221,8 +227,8 @@ export class LocalNode implements Incarnation {
   }
 
   /**
-   * Moves to a new incarnation if a refutation is pending and its backoff has elapsed. Returns
-   * whether it did.
+   * Increments the incarnation if a refutation is pending and its backoff has elapsed. Returns true
+   * if the incarnation changed.
    */
   refute(nowMs: number): boolean {
     if (nowMs - this.nextRefuteAtMs > REFUTE_DELAY_MAX_MS) this.refuteDelayMs = REFUTE_DELAY_MIN_MS

@@ -7,8 +7,8 @@ export interface StateDelta {
   readonly from: number
   readonly to: number
   /**
-   * Tombstones up to this version have been garbage-collected. The delta is therefore valid only if
-   * the reader has reached this version or the delta starts at 0.
+   * Tombstones up to this version have been garbage-collected. A receiver that is below this
+   * version can apply the delta only if it is a full snapshot (`from` is 0).
    */
   readonly gcWatermark: number
   readonly entries: readonly Entry[]

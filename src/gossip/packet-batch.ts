@@ -45,8 +45,8 @@ export class PacketBatch {
   }
 
   /**
-   * Writes the changes that the reader is missing. Returns false if some did not fit. A snapshot is
-   * written in full or not at all. If it does not fit, the reader is told to sync over a stream.
+   * Writes the changes that the receiver is missing. Returns false if some did not fit. A snapshot
+   * is never truncated: if it does not fit, the receiver is told to sync over TCP instead.
    */
   writeNodeDelta(digestEntry: DigestEntry, state: NodeState, readerVersion: number): boolean {
     let reachedVersion = readerVersion
@@ -64,7 +64,7 @@ export class PacketBatch {
     return [...this.fullPackets, this.currentPacket].map((packet) => packet.finish())
   }
 
-  /** Whether the batch has no items and does not ask the reader to sync over a stream. */
+  /** Whether the batch has nothing to send: no items, and no request to sync over TCP. */
   get isEmpty(): boolean {
     return this.fullPackets.length === 0 && this.currentPacket.isEmpty && !this.isSyncAdvised
   }

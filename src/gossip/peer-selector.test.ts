@@ -16,7 +16,7 @@ test('PeerSelector: selects every peer once before repeating any', () => {
   }
 })
 
-test('PeerSelector: skips ineligible peers and returns undefined if there are none', () => {
+test('PeerSelector: skips ineligible peers and returns undefined if no peer is eligible', () => {
   const walk = new PeerSelector(seededRandom(1))
   const next = (ids: readonly string[]) =>
     walk.next(

@@ -91,7 +91,10 @@ export class Peer implements Incarnation {
     return isRecovered
   }
 
-  /** Marks the peer as unreachable if its heartbeat timeout has elapsed. Returns whether it did. */
+  /**
+   * Marks the peer as unreachable if its heartbeat timeout has elapsed. Returns true if the status
+   * changed.
+   */
   markUnreachableIfOverdue(nowMs: number, timeoutMultiplier: number): boolean {
     if (this.currentStatus !== 'reachable') return false
     if (this.detector.sinceHeartbeatMs(nowMs) <= this.detector.getTimeoutMs(timeoutMultiplier))
@@ -101,7 +104,7 @@ export class Peer implements Incarnation {
     return true
   }
 
-  /** Marks the peer as left. Returns false if it had already left. */
+  /** Marks the peer as having left the cluster. Returns false if it was already marked. */
   markLeft(nowMs: number): boolean {
     if (this.currentStatus === 'left') return false
     this.setStatus('left', nowMs)
@@ -109,15 +112,18 @@ export class Peer implements Incarnation {
   }
 
   /**
-   * Whether the local node also suspects the peer, and should therefore accept a death notice for
-   * it.
+   * Whether the local failure detector suspects the peer. A gossiped death notice is accepted only
+   * for a suspected peer.
    */
   isSuspect(nowMs: number): boolean {
     if (this.currentStatus !== 'reachable' || !this.hasFreshHeartbeat) return true
     return this.detector.sinceHeartbeatMs(nowMs) > this.detector.getTimeoutMs(1) / 2
   }
 
-  /** Called after a local stall. The peer is not advertised as alive until its next heartbeat. */
+  /**
+   * Called after the local process has stalled. The peer is not gossiped as alive until its next
+   * heartbeat arrives.
+   */
   markStale(): void {
     this.hasFreshHeartbeat = false
   }

@@ -1,7 +1,7 @@
 import { decodeMessage, MessageWriter } from './codec.ts'
 import type { DigestEntry } from './digest.ts'
 
-/** A probed node's report about itself and the cluster. */
+/** A node's response to a probe: its own state and its view of the cluster. */
 export interface ProbeResponse {
   /** The probed node's own entry. Its generation is 0 until it has claimed its ID. */
   readonly sender: DigestEntry
@@ -12,7 +12,7 @@ export interface ProbeResponse {
 const REQUEST_BYTES_MAX = 64
 
 /**
- * Builds a probe request, which is an empty digest sent over a stream. A node of any release
+ * Builds a probe request, which is an empty digest sent over TCP. A node of any release
  * answers with one digest entry per node, its own first, and does not change its state.
  */
 export function buildProbeRequest(): Uint8Array {
@@ -24,7 +24,7 @@ export function buildProbeRequest(): Uint8Array {
   ).finish()
 }
 
-/** Parses the response to a probe request. Returns undefined if the bytes are not one. */
+/** Parses the response to a probe request. Returns undefined if it is malformed. */
 export function parseProbeResponse(bytes: Uint8Array): ProbeResponse | undefined {
   const message = decodeMessage(bytes)
   if (message?.kind !== 'sync-answer') return undefined

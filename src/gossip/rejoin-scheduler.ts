@@ -9,8 +9,8 @@ import type { GossipConfig } from './config.ts'
 const UNREACHABLE_RETRY_FACTOR = 4
 
 /**
- * Schedules reconnection attempts to addresses other than those of reachable peers. It retries
- * forever, so a partition heals no matter how long it lasted:
+ * Schedules reconnection attempts to unreachable peers, dead peers and the join addresses. It
+ * retries forever, so a partition heals no matter how long it lasted:
  *
  *     unreachable for a minute ──▶ dead for an hour ──▶ unknown
  *     its address is retried       still retried        rediscovered through the join
@@ -69,7 +69,7 @@ export class RejoinScheduler {
     return [join[this.joinIndex] as string]
   }
 
-  /** Makes the join addresses due on the next tick. */
+  /** Schedules the join addresses to be resolved again on the next tick. */
   scheduleJoinNow(): void {
     this.nextJoinMs = 0
   }

@@ -22,7 +22,7 @@ function buried(endings: readonly Tombstone[]): boolean[] {
   return covered
 }
 
-test('Tombstones: cover the same incarnations regardless of insertion order', () => {
+test('Tombstones: the set of incarnations marked as gone does not depend on insertion order', () => {
   const shuffled = fc
     .array(ending, { maxLength: 6 })
     .chain((all) => fc.tuple(fc.constant(all), fc.shuffledSubarray(all, { minLength: all.length })))
@@ -34,7 +34,7 @@ test('Tombstones: cover the same incarnations regardless of insertion order', ()
   )
 })
 
-test('Tombstones: a death covers that incarnation and earlier ones, a leave covers the whole generation', () => {
+test("Tombstones: a dead node's tombstone covers incarnations up to its own, and a graceful leave covers the whole generation", () => {
   const tombstones = new Tombstones()
   const one = { address: '', since: 0, generation: 7 }
   tombstones.add({ ...one, id: 'died', life: 2, left: false })
@@ -46,7 +46,7 @@ test('Tombstones: a death covers that incarnation and earlier ones, a leave cove
   expect(tombstones.covers('went', { generation: 8, life: 0 })).toBe(false)
 })
 
-test('Tombstones: evict the oldest entry when full', () => {
+test('Tombstones: the oldest entry is evicted at capacity', () => {
   const tombstones = new Tombstones()
   for (let i = 0; i < TOMBSTONES_MAX + 5; i++) {
     tombstones.add({ id: `n${i}`, generation: 1, life: 0, left: false, address: '', since: i })

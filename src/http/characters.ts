@@ -1,5 +1,6 @@
 /**
- * The character classes of RFC 9110 §5.6 are bit flags in a lookup table indexed by latin1 code.
+ * Characters allowed in tokens (RFC 9110 §5.6). Each character class is a bit flag in a lookup
+ * table indexed by latin1 code.
  */
 export const TOKEN = 1
 /**
@@ -64,7 +65,7 @@ export function isWhitespace(code: number): boolean {
   return code === SP || code === HTAB
 }
 
-/** Characters outside latin1 are not in any class. */
+/** Whether a character is in `characterClass`. Characters outside latin1 are in no class. */
 function isInClass(code: number, characterClass: number): boolean {
   return code < 256 && ((CLASSES[code] as number) & characterClass) !== 0
 }

@@ -19,7 +19,7 @@ test.each(['Basic TlRM', 'Bearer NTLM', 'Digest ntlm', 'NTLMx y', '', ' '])(
   },
 )
 
-test('offersConnectionBoundAuth: finds the challenge among others, in one header or several', () => {
+test('offersConnectionBoundAuth: finds an NTLM or Negotiate challenge in one or several WWW-Authenticate headers', () => {
   const offers = (...values: string[]) =>
     offersConnectionBoundAuth(values.flatMap((value) => ['Www-Authenticate', value]))
   expect(offers('NTLM')).toBe(true)

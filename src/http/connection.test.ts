@@ -21,7 +21,7 @@ test('parseConnectionOptions: returns no options without a Connection header', (
 })
 
 test.each(['close', 'Keep-Alive', 'UPGRADE', 'keep-alive, Upgrade'])(
-  'parseConnectionOptions: %s parses the same with a second Connection header',
+  'parseConnectionOptions: %s gives the same result when a second Connection header is present',
   (value) => {
     const alone = parseConnectionOptions(['Connection', value])
     const beside = parseConnectionOptions(['Connection', value, 'Connection', ''])

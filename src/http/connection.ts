@@ -6,7 +6,7 @@ export interface ConnectionOptions {
   readonly keepAlive: boolean
   /** Whether the Upgrade header applies to this connection. */
   readonly upgrade: boolean
-  /** All other options, lowercased. They name additional hop-by-hop headers. */
+  /** The remaining Connection options, lowercased. Each names an additional hop-by-hop header. */
   readonly names: ReadonlySet<string>
 }
 
@@ -17,7 +17,7 @@ const NO_OPTIONS: ConnectionOptions = {
   names: new Set(),
 }
 
-/** Fast path: precomputed results for the most common values. */
+/** Fast path: precomputed results for the most common Connection header values. */
 const COMMON_VALUES: ReadonlyMap<string, ConnectionOptions> = new Map([
   ['close', { ...NO_OPTIONS, close: true }],
   ['Close', { ...NO_OPTIONS, close: true }],

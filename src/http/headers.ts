@@ -12,9 +12,9 @@ import { COMMA, isWhitespace, skipWhitespace, findTrimmedEnd } from './character
 export type RawHeaders = string[]
 
 /**
- * Compares `name` with `lowerName` case-insensitively, without allocating. Most comparisons fail on
- * the length or first letter; lowercasing every name would cost more than all other head
- * processing.
+ * Compares a header name with `lowerName` case-insensitively, without allocating. Most comparisons
+ * fail on the length or first letter. Lowercasing every name would cost more than the rest of
+ * header processing.
  */
 export function isHeader(name: string, lowerName: string): boolean {
   const { length } = lowerName

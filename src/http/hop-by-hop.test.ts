@@ -89,7 +89,7 @@ test('getUpgradeProtocols: requires `upgrade` in Connection', () => {
   expect(getUpgradeProtocols(['Upgrade', '', 'Connection', 'upgrade'])).toBeUndefined()
 })
 
-test('getUpgradeProtocols: removes h2c and its drafts and keeps other protocols', () => {
+test('getUpgradeProtocols: removes h2c and its draft versions and keeps other protocols', () => {
   const asked = (protocols: string) =>
     getUpgradeProtocols(['Connection', 'Upgrade', 'Upgrade', protocols])
   expect(asked('h2c')).toBeUndefined()

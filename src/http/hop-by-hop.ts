@@ -42,16 +42,17 @@ function isHopByHop(name: string): boolean {
 }
 
 /**
- * Headers that are kept even if Connection lists them. Without Content-Length the body would be
- * parsed as a second message, and without Host the request would reach a different service.
+ * Headers that are forwarded even if the Connection header lists them. Without Content-Length the
+ * body would be parsed as a second message, and without Host the request would reach a different
+ * service.
  */
 const PROTECTED_HEADERS: ReadonlySet<string> = new Set(['content-length', 'host', 'trailer'])
 
 const KEEP_NONE = (): boolean => false
 
 /**
- * Returns the headers minus the hop-by-hop ones: the standard set above and any listed in
- * Connection. `keep` can exempt a header (by lowercase name) that Connection lists.
+ * Strips hop-by-hop headers: those in HOP_BY_HOP_HEADERS, and any that the Connection header lists.
+ * `keep` can exempt a listed header by its lowercase name.
  */
 export function withoutHopByHop(
   headers: Readonly<RawHeaders>,
@@ -85,7 +86,7 @@ export function getUpgradeProtocols(headers: Readonly<RawHeaders>): string | und
   return allowed === '' ? undefined : allowed
 }
 
-/** Removes h2c and its drafts (`h2c-14`) from a list. */
+/** Removes h2c and its draft versions (such as `h2c-14`) from an Upgrade header value. */
 function withoutH2c(protocols: string): string {
   const offered = protocols.split(',').map((protocol) => protocol.trim())
   return offered.filter((protocol) => !/^h2c(?:$|[-/])/i.test(protocol)).join(', ')

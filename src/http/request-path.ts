@@ -21,7 +21,8 @@ export const ANY_PATH: RequestPath = { segments: [], isAmbiguous: true }
 export const PATH_OVERRIDE_HEADERS = ['x-original-url', 'x-rewrite-url']
 
 /**
- * Fast path that matches almost all paths: no escapes, and no segment is empty or ends in a dot.
+ * Fast path: matches the common case of a path with no percent-encoding, no empty segment and no
+ * segment that ends in a dot.
  */
 const PLAIN_PATH = /^(?:\/[\w.~@+=,-]*[\w~@+=,-])*\/?$/
 

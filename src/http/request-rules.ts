@@ -22,9 +22,7 @@ export class FramingAndHostHeaders {
     return this.contentLength === undefined || this.contentLength === '0' ? 'none' : 'length'
   }
 
-  /**
-   * Records one header. Switching on the name length rules out almost all other headers cheaply.
-   */
+  /** Inspects one request header. Switching on the name length skips irrelevant headers cheaply. */
   record(name: string, value: string): void {
     switch (name.length) {
       case 4:
@@ -50,8 +48,8 @@ export class FramingAndHostHeaders {
   }
 
   /**
-   * RFC 9112 §6.1, §6.3. Parsers that disagree about the end of a body make request smuggling
-   * possible.
+   * Validates Content-Length and Transfer-Encoding (RFC 9112 §6.1, §6.3). Ambiguous framing would
+   * allow request smuggling.
    */
   private framingError(): string | undefined {
     if (this.transferEncodingCount === 0) {
@@ -65,7 +63,10 @@ export class FramingAndHostHeaders {
       : 'transfer-encoding and content-length exclude each other'
   }
 
-  /** RFC 9112 §3.2: exactly one Host in HTTP/1.1, which consists of a host and an optional port. */
+  /**
+   * Validates the Host header. HTTP/1.1 requires exactly one, with a host and an optional port (RFC
+   * 9112 §3.2).
+   */
   private hostError(minorVersion: number): string | undefined {
     if (this.hostCount > 1) return 'more than one host'
     if (this.hostCount === 0) return minorVersion === 0 ? undefined : 'missing host'

@@ -369,7 +369,7 @@ const irregularityArb = fc.constantFrom(
   (text: string) => text.replace(/\r\n[0-9A]\r\n/g, (size) => `${size.slice(0, 3)} \t \r\n`),
 )
 
-test("ResponseReader: Node's parser agrees on every repaired response", async () => {
+test("ResponseReader: agrees with Node's parser on every malformed response that it normalizes", async () => {
   let compared = 0
   let alike = 0
   const methodArb = fc.constantFrom('GET', 'GET', 'HEAD')

@@ -73,7 +73,7 @@ test.each([
   ['two-framings', POST.replace('\r\n\r\n', '\r\nTransfer-Encoding: chunked\r\n\r\n')],
   ['bad-chunk', CHUNKED.replace('2\r\n', 'x\r\n')],
   ['head-too-large', `GET / HTTP/1.1\r\nX: ${'x'.repeat(2_000)}`],
-])('RequestReader: stops permanently on %s', (code, bytes) => {
+])('RequestReader: stops parsing permanently on %s', (code, bytes) => {
   const { requests, events } = reader()
   requests.push(Buffer.from(bytes, 'latin1'))
   const before = [...events]

@@ -13,7 +13,7 @@ import { HttpViolation } from './head/violation.ts'
 
 /** Receives the parts of a request in order. */
 export interface RequestHandler extends BodyHandler {
-  /** The request target and Host are not validated yet; that is up to the handler. */
+  /** Called with the request head. The handler must validate the request target and Host header. */
   head(head: RequestHead, framing: BodyFraming): void
 }
 
@@ -44,7 +44,9 @@ export class RequestReader {
   hasPartialHead = false
   /** The head of the request that is being read or was rejected. */
   lastHead: RequestHead | undefined
-  /** The violation that stopped the reader. Undefined if `stop` stopped it. */
+  /**
+   * The protocol violation that stopped the reader. Undefined if it was stopped by calling `stop`.
+   */
   violation: HttpViolation | undefined
   /** During `push`, the number of bytes in the chunk after the head (body or pipelined data). */
   unreadBytes = 0
@@ -106,7 +108,8 @@ export class RequestReader {
       return progress.rest
     }
     if (progress.kind === 'violation') this.reject(progress.violation)
-    // Fail early on another protocol, such as TLS, which may never send a head terminator.
+    // Fail fast on non-HTTP traffic such as TLS, which may never send the empty line that ends a
+    // head.
     else if (!this.hasPartialHead && !isTokenByte(chunk[start])) {
       this.reject(new HttpViolation('bad-request-line'))
     }

@@ -58,7 +58,7 @@ test('ResponseReader: parses a response the same however the input is split', ()
   )
 })
 
-test('ResponseReader: interim responses precede the final one', () => {
+test('ResponseReader: emits interim (1xx) responses before the final response', () => {
   const { events } = read(`HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 102 X\r\n\r\n${FINAL}`)
   expect(events).toEqual(['interim 100', 'interim 102', '200 length', 'end'])
 })
@@ -74,7 +74,7 @@ test('ResponseReader: a response to HEAD ends with its head', () => {
   expect([events, rest]).toEqual([['200 none', 'end'], 'abc'])
 })
 
-test('ResponseReader: accepts a 101 only if the request asked for it', () => {
+test('ResponseReader: accepts a 101 only if the request asked for an upgrade', () => {
   const text = 'HTTP/1.1 101 Switching Protocols\r\nUpgrade: x\r\n\r\nother'
   const asked = read(text, { mayUpgrade: true })
   expect([asked.events, asked.rest]).toEqual([['101 none'], 'other'])
@@ -108,7 +108,7 @@ test('ResponseReader: accepts a head exactly at the size limit and rejects one b
   expect(read(head(201)).code).toBe('head-too-large')
 })
 
-test('ResponseReader: reads nothing after a violation', () => {
+test('ResponseReader: stops parsing after a protocol violation', () => {
   const { events, code } = read(`SSH-2.0\r\n\r\n${FINAL}`)
   expect([events, code]).toEqual([[], 'bad-version'])
 })
@@ -170,12 +170,16 @@ describe('ResponseReader: malformed responses from legacy services', () => {
   const LENGTH = ['Content-Length', '2']
 
   test.each([
-    ['LF alone', 'HTTP/1.1 200 OK\nContent-Length: 2\nA: b\n\nhi', [...LENGTH, 'A', 'b']],
+    ['a bare LF', 'HTTP/1.1 200 OK\nContent-Length: 2\nA: b\n\nhi', [...LENGTH, 'A', 'b']],
     ['LF and CRLF', `${OK}A: b\nContent-Length: 2\r\n\nhi`, ['A', 'b', ...LENGTH]],
-    ['equal lengths', `${OK}Content-Length: 2\r\ncontent-length: 2\r\n\r\nhi`, LENGTH],
+    [
+      'a repeated identical Content-Length',
+      `${OK}Content-Length: 2\r\ncontent-length: 2\r\n\r\nhi`,
+      LENGTH,
+    ],
     ['a folded field', `${OK}A: b\r\n\t c\r\nContent-Length: 2\r\n\r\nhi`, ['A', 'b c', ...LENGTH]],
-    ['a blank before a colon', `${OK}A : b\r\nContent-Length: 2\r\n\r\nhi`, ['A', 'b', ...LENGTH]],
-  ])('%s is repaired', (_name, text, fields) => {
+    ['a space before a colon', `${OK}A : b\r\nContent-Length: 2\r\n\r\nhi`, ['A', 'b', ...LENGTH]],
+  ])('a response with %s is accepted and normalized', (_name, text, fields) => {
     expect(seen(text)).toEqual([200, fields, 'hi|'])
   })
 
@@ -187,21 +191,21 @@ describe('ResponseReader: malformed responses from legacy services', () => {
     }
   })
 
-  test('the head ends at the first empty line, not at a later one in the body', () => {
+  test('the response head ends at the first empty line, even if the body contains empty lines', () => {
     const body = 'x\r\n\r\nmore'
     const text = `HTTP/1.1 200 OK\nContent-Length: ${body.length}\n\n${body}`
     expect(seen(text)).toEqual([200, ['Content-Length', String(body.length)], `${body}|`])
   })
 
   test.each([
-    ['a head of LF in front of a body of CRLF', 'HTTP/1.0 200 OK\n\n\r\n\r\nx', '\r\n\r\nx'],
-    ['an empty line of CRLF in front of one in the body', 'HTTP/1.0 200 OK\n\r\n\r\nx', '\r\nx'],
-    ['an empty line of LF in front of one in the body', `${OK}\n\r\n\r\nx`, '\r\n\r\nx'],
+    ['an LF head before a CRLF body', 'HTTP/1.0 200 OK\n\n\r\n\r\nx', '\r\n\r\nx'],
+    ['an empty CRLF line before one in the body', 'HTTP/1.0 200 OK\n\r\n\r\nx', '\r\nx'],
+    ['an empty LF line before one in the body', `${OK}\n\r\n\r\nx`, '\r\n\r\nx'],
   ])('%s: the first empty line ends the head', (_name, text, body) => {
     expect(seen(text)).toEqual([200, [], body])
   })
 
-  test('interim responses are repaired, too', () => {
+  test('malformed interim (1xx) responses are normalized', () => {
     const hints = 'HTTP/1.1 103 Early Hints\nLink : a\n\n'
     expect(seen(`${hints}${OK}Content-Length: 2\r\n\r\nhi`)).toEqual([200, LENGTH, 'hi|'])
     expect(seen(`${hints}${hints}HTTP/1.1 200 OK\nContent-Length: 2\n\nhi`)).toEqual([
@@ -232,9 +236,9 @@ describe('ResponseReader: malformed responses from legacy services', () => {
   })
 
   test.each([
-    ['folds', `${OK}A: b\r\n${' c\r\n'.repeat(250_000)}\r\n`, 200],
+    ['folded lines', `${OK}A: b\r\n${' c\r\n'.repeat(250_000)}\r\n`, 200],
     ['short lines', `${OK}${'A:\n'.repeat(9_000)}\n`, 200],
-    ['no end', `${OK}${'A:\n'.repeat(400_000)}`, 'head-too-large'],
+    ['an unterminated head', `${OK}${'A:\n'.repeat(400_000)}`, 'head-too-large'],
   ])('a megabyte of %s is parsed in linear time', (_name, text, expected) => {
     let status: unknown
     const decode = (bytes: Uint8Array, start: number, end: number): string =>
@@ -252,24 +256,28 @@ describe('ResponseReader: malformed responses from legacy services', () => {
 
   test.each([
     [
-      'lengths that differ',
+      'conflicting Content-Length headers',
       `${OK}Content-Length: 2\r\nContent-Length: 3\r\n\r\n`,
       'bad-content-length',
     ],
     ['a list of lengths', `${OK}Content-Length: 2, 2\r\n\r\n`, 'bad-content-length'],
     ['a folded length', `${OK}Content-Length: 2\r\n 3\r\n\r\n`, 'folded-line'],
     ['a folded coding', `${OK}Transfer-Encoding:\r\n chunked\r\n\r\n`, 'folded-line'],
-    ['a fold behind the status line', `${OK} A: b\r\n\r\n`, 'folded-line'],
-    ['a blank behind Content-Length', `${OK}Content-Length : 2\r\n\r\n`, 'bad-field-name'],
+    ['a fold after the status line', `${OK} A: b\r\n\r\n`, 'folded-line'],
+    ['a space after Content-Length', `${OK}Content-Length : 2\r\n\r\n`, 'bad-field-name'],
     [
-      'a blank behind Transfer-Encoding',
+      'a space after Transfer-Encoding',
       `${OK}Transfer-Encoding : chunked\r\n\r\n`,
       'bad-field-name',
     ],
     ['a folded Connection', `${OK}Connection:\r\n close\r\n\r\n`, 'folded-line'],
-    ['a blank behind Upgrade', `${OK}Upgrade\t: a\r\n\r\n`, 'bad-field-name'],
+    ['a space after Upgrade', `${OK}Upgrade\t: a\r\n\r\n`, 'bad-field-name'],
     ['a fold before the colon', `${OK}A\r\n : b\r\n\r\n`, 'bad-field-name'],
-    ['a length behind a fold before a colon', `${OK}A\n Content-Length: 2\n\nhi`, 'bad-field-name'],
+    [
+      'a Content-Length after a fold before a colon',
+      `${OK}A\n Content-Length: 2\n\nhi`,
+      'bad-field-name',
+    ],
     [
       'two equal codings',
       `${OK}${'Transfer-Encoding: chunked\r\n'.repeat(2)}\r\n`,
@@ -280,13 +288,13 @@ describe('ResponseReader: malformed responses from legacy services', () => {
       `${OK}${'Content-Length: +2\r\n'.repeat(2)}\r\n`,
       'bad-content-length',
     ],
-    ['a lone CR', `${OK}A: b\rc\r\n\r\n`, 'control-character'],
-    ['a lone CR between lines of LF', 'HTTP/1.1 200 OK\nA: b\rC: d\n\n', 'bare-line-feed'],
+    ['a bare CR', `${OK}A: b\rc\r\n\r\n`, 'control-character'],
+    ['a bare CR between LF-terminated lines', 'HTTP/1.1 200 OK\nA: b\rC: d\n\n', 'bare-line-feed'],
     ['an extra CR', `${OK}A: b\r\r\n\r\n`, 'control-character'],
     ['a NUL in a folded value', `${OK}A: b\r\n \0\r\n\r\n`, 'folded-line'],
     ['a NUL before a colon', `${OK}A\0: b\n\n`, 'bad-field-name'],
-    ['a blank before a chunk size', `${OK}Transfer-Encoding: chunked\r\n\r\n 2\r\nhi`, 'bad-chunk'],
-    ['a blank in a chunk size', `${OK}Transfer-Encoding: chunked\r\n\r\n1 2\r\nhi`, 'bad-chunk'],
+    ['a space before a chunk size', `${OK}Transfer-Encoding: chunked\r\n\r\n 2\r\nhi`, 'bad-chunk'],
+    ['a space in a chunk size', `${OK}Transfer-Encoding: chunked\r\n\r\n1 2\r\nhi`, 'bad-chunk'],
     ['a chunk that ends with LF', `${OK}Transfer-Encoding: chunked\r\n\r\n2\nhi`, 'bare-line-feed'],
     [
       'a folded trailer',
@@ -294,7 +302,7 @@ describe('ResponseReader: malformed responses from legacy services', () => {
       'folded-line',
     ],
     [
-      'both framings',
+      'both Content-Length and Transfer-Encoding',
       `HTTP/1.0 200 OK\r\nContent-Length: 2\r\nTransfer-Encoding: chunked\r\n\r\n`,
       'two-framings',
     ],

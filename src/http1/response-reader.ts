@@ -14,18 +14,23 @@ import { HttpViolation } from './head/violation.ts'
 
 /** Receives the parts of a response in order. */
 export interface ResponseHandler {
-  /** A 1xx head before the final one (RFC 9110 §15.2). A 101 is final and arrives as `head`. */
+  /** Called for each 1xx response (RFC 9110 §15.2) except 101, which is passed to `head`. */
   informational(head: ResponseHead): void
-  /** The final head. After a 101, all further bytes belong to the upgraded protocol. */
+  /**
+   * Called with the final response head. After a 101, all further bytes belong to the upgraded
+   * protocol.
+   */
   head(head: ResponseHead, framing: BodyFraming): void
-  /** The next bytes of the body, a view into the chunk that was pushed. */
+  /** Called with body data. `bytes` is a view into the chunk that was passed to `push`. */
   data(bytes: Uint8Array): void
   /** The response is complete. */
   end(trailers: RawHeaders): void
 }
 
 export interface ResponseReaderOptions {
-  /** Determines whether a body can follow (RFC 9112 §6.3). */
+  /**
+   * The request's method, which determines whether the response can have a body (RFC 9112 §6.3).
+   */
   readonly requestMethod: string
   /**
    * Whether the request asked for a protocol upgrade; otherwise a 101 is rejected. Use `as-body`
@@ -41,7 +46,7 @@ export interface ResponseReaderOptions {
 
 const EMPTY = new Uint8Array(0)
 
-/** The maximum number of 1xx heads before the final one. */
+/** The maximum number of 1xx responses before the final response. */
 export const INFORMATIONAL_MAX = 64
 
 /**

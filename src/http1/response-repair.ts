@@ -13,7 +13,9 @@ import { type RawHeaders, isHeader } from '../http/headers.ts'
  * them to RFC 9112 syntax, so that the strict parser can read them.
  */
 
-/** Fields that determine where a message ends. Malformed syntax in them is never repaired. */
+/**
+ * Headers that determine where a message ends. Syntax errors in these headers are never repaired.
+ */
 const FRAMING_FIELDS: ReadonlySet<string> = new Set([
   'connection',
   'content-length',

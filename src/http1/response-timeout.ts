@@ -1,10 +1,10 @@
 import { type RawHeaders, headerValue } from '../http/headers.ts'
 
-/** The default time that an agent waits for a response to start. */
+/** The agent's default timeout for the start of a response. */
 export const AGENT_TIMEOUT_MS = 120_000
 /**
- * How much longer a node waits than an agent, so that the agent's more specific error arrives
- * first.
+ * The margin by which a node's timeout exceeds the agent's, so that the agent's more specific error
+ * arrives first.
  */
 const NODE_MARGIN_MS = 10_000
 export const NODE_TIMEOUT_MS = AGENT_TIMEOUT_MS + NODE_MARGIN_MS
@@ -43,9 +43,9 @@ export function nodeTimeoutMs(settingMs: number, headers: Readonly<RawHeaders>):
 }
 
 /**
- * Parses the request's `grpc-timeout`, returning 0 if it is missing or invalid. It never shortens a
- * timeout: the client enforces its own deadline, and must not be able to make a service appear to
- * time out.
+ * Parses the request's `grpc-timeout` header. Returns 0 if it is missing or invalid. The header can
+ * only extend a timeout: the client enforces its own deadline, and must not be able to make a
+ * service appear to time out.
  */
 function parseGrpcTimeoutMs(headers: Readonly<RawHeaders>): number {
   const value = headerValue(headers, 'grpc-timeout')

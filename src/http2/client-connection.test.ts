@@ -36,9 +36,9 @@ test.each([
   ['no status', [frames.head(1, [['a', 'b']])]],
   ['the status 099', [head(1, '099', false)]],
   ['the status 101', [head(1, '101', false)]],
-  ['a 1xx that ends', [head(1, '100', true)]],
-  ['DATA behind a 1xx', [head(1, '100', false), frames.data(1, 'a')]],
-  ['DATA behind a 204', [head(1, '204', false), frames.data(1, 'a')]],
+  ['a 1xx with END_STREAM', [head(1, '100', true)]],
+  ['DATA after a 1xx', [head(1, '100', false), frames.data(1, 'a')]],
+  ['DATA after a 204', [head(1, '204', false), frames.data(1, 'a')]],
   ['a missing body', [head(1, '200', true, LENGTH)]],
   ['a second head', [head(1, '200', false), head(1, '200', true)]],
 ])('a response with %s is malformed', (_, sent) => {
@@ -70,7 +70,7 @@ test('REFUSED_STREAM marks a request as unprocessed, unless its response has sta
   ])
 })
 
-test('streams above the last stream ID of a GOAWAY are unprocessed, and the rest continue', () => {
+test('after a GOAWAY, streams above its last stream ID are marked unprocessed, and lower streams continue', () => {
   const client = new ScriptedClient().open().open().clear()
   client.send(frames.goAway(2 ** 31 - 1, 0))
   expect([client.heard(), client.connection.canOpen]).toEqual([['going away 0'], false])
@@ -105,7 +105,7 @@ test("a client respects the server's concurrent stream limit, and sends GOAWAY o
   expect(client.send(head(1, '200', true)).sent()).toEqual(['GOAWAY 0 0'])
 })
 
-test("the connection's closed event follows those of its streams, even if a stream handler closes it", () => {
+test('the connection emits its closed event after all its streams do, even if a stream handler closes the connection', () => {
   const client = new ScriptedClient()
   const events: string[][] = []
   client.connection.open({ method: 'GET', headers: [] }, false, {
@@ -125,7 +125,7 @@ test('a server that resets every request is not treated as a flood', () => {
 })
 
 test.each([head(3, '200', true), head(2, '200', true), frames.settings([[2, 1]])])(
-  'a server may not open streams (%#)',
+  'the client rejects a stream opened by the server (%#)',
   (frame) => {
     expect(new ScriptedClient().open().send(frame).cause?.kind).toBe('protocol')
   },

@@ -16,7 +16,8 @@ const ASSUMED_STREAMS_MAX = 100
 /** The client side of an HTTP/2 connection. Sends the preface and SETTINGS on construction. */
 export class ClientConnection extends Connection<ConnectionHost> {
   constructor(config: ConnectionConfig, host: ConnectionHost, nowMs: number) {
-    // The service responds to many unrelated clients, so one of them must not trip flood limits.
+    // The connection is shared by unrelated clients, so a single client must not be able to trip
+    // its flood limits.
     super({ ...config, isShared: true }, host, false)
     host.write(PREFACE)
     this.sendInitialFrames([[Setting.enablePush, 0]], nowMs)
@@ -57,8 +58,9 @@ export class ClientConnection extends Connection<ConnectionHost> {
   }
 
   /**
-   * Stops opening streams, and closes the connection after the last one ends. GOAWAY is deferred
-   * until then, because grpc-js aborts all calls on a connection if a PING is due after a GOAWAY.
+   * Drains the connection: opens no new streams, and closes after the last stream ends. GOAWAY is
+   * sent only then, because grpc-js aborts all calls on a connection if a PING is due after a
+   * GOAWAY.
    */
   goAway(): void {
     this.isDraining = true

@@ -10,9 +10,11 @@ export type CloseCauseKind =
   /** The peer's message is malformed according to RFC 9113 §8. */
   | 'malformed'
   | 'head-too-large'
-  /** The peer exceeded a flood limit. This is the only kind that suggests an attack. */
+  /** The peer exceeded a flood limit. No other close cause suggests an attack. */
   | 'flood'
-  /** The stream was evicted to stay within `heldBytesMax` or the shared buffer budget. */
+  /**
+   * The stream was evicted because the connection's buffer limit or the shared one was exceeded.
+   */
   | 'held-too-much'
   /** A write made no progress for `writeStallTimeoutMs`. */
   | 'stalled'
@@ -29,9 +31,9 @@ export interface CloseCause {
   readonly kind: CloseCauseKind
   /** The RST_STREAM or GOAWAY error code that was sent or received; CANCEL if there was none. */
   readonly code: number
-  /** A short description for logs. The only peer-supplied text in it is at most a header name. */
+  /** A short description for logs. It contains no peer-supplied text except a header name. */
   readonly detail: string
-  /** Set if the stream ended because the whole connection did. */
+  /** Set if the stream ended because its connection closed. */
   readonly isConnectionLevel?: true
   /** Set if the server definitely did not process the request, so it is safe to retry (§8.7). */
   readonly isUnprocessed?: true

@@ -1,8 +1,11 @@
 import type { ReceiveBudget } from '../std/receive-budget.ts'
 
-/** HTTP/2 connection settings. The two timeouts below are a connection's only timers. */
+/** Limits and timeouts for an HTTP/2 connection. It has no timers other than the two set here. */
 export interface ConnectionConfig {
-  /** Maximum concurrent streams. A server advertises it; a client also obeys the server's limit. */
+  /**
+   * Maximum concurrent streams. A server advertises this limit. A client uses the lower of this and
+   * the server's limit.
+   */
   readonly streamsMax: number
   /**
    * Maximum size of a head or trailers: names, values and 32 bytes per header (RFC 9113 §6.5.2).
@@ -14,13 +17,16 @@ export interface ConnectionConfig {
   readonly windowBytes: number
   /** Maximum size to which a stream's receive window can grow. */
   readonly windowBytesMax: number
-  /** Maximum received but unconsumed bytes across all streams. Above it, streams are evicted. */
+  /**
+   * Maximum buffered (received but unread) bytes across all streams. Above this limit, streams are
+   * reset.
+   */
   readonly heldBytesMax: number
   readonly budget?: ReceiveBudget | undefined
   /**
-   * Whether the connection carries streams of unrelated clients, because the peer is a proxy or a
-   * service. Frames that a single client can trigger are then exempt from flood limits, which would
-   * close the connection for everyone.
+   * Whether the connection multiplexes streams of unrelated clients, as it does to a proxy or
+   * service. Frames that a single client can trigger are then exempt from flood limits, because
+   * exceeding a limit would close the connection for every client.
    */
   readonly isShared: boolean
   /** Maximum stream resets per second, whether sent by the client or caused by its errors. */

@@ -37,7 +37,7 @@ export interface ConnectionHost extends StreamSetHost {
   /** Called on the peer's first GOAWAY. Streams that the peer has accepted continue. */
   peerGoAway?(code: number): void
   /**
-   * The final callback, after all streams have closed. The host must flush pending writes and close
+   * Called last, after all streams have closed. The callback must flush pending writes and close
    * the transport. `cause` is undefined after a graceful shutdown.
    */
   closed(cause: CloseCause | undefined): void
@@ -45,18 +45,22 @@ export interface ConnectionHost extends StreamSetHost {
 
 /**
  * The connection-level receive window. It is replenished as data arrives, so a slow stream cannot
- * block the others. Memory is bounded by the stream windows and `heldBytesMax` instead.
+ * block the others. Memory is bounded by the stream windows and `bufferedBytesMax` instead.
  */
 const CONNECTION_WINDOW_BYTES = 2 ** 30
 
 /**
- * An oversized head must still be decoded to be answered. A field block that exceeds this multiple
- * of the head limit (and BLOCK_BYTES_MIN) closes the connection instead.
+ * Oversized headers must still be decoded so that the request can be answered. A header block
+ * larger than both this multiple of the size limit and BLOCK_BYTES_MIN closes the connection
+ * instead.
  */
 const BLOCK_FACTOR = 4
 const BLOCK_BYTES_MIN = 256 * 1024
 
-/** A legitimate block decompresses to at most twice its size, plus both HPACK tables once. */
+/**
+ * HPACK bomb threshold: a legitimate header block decodes to at most twice its size, plus the size
+ * of both HPACK tables.
+ */
 const EXPANSION_FACTOR = 2
 const EXPANSION_FREE_BYTES = 2 * TABLE_BYTES
 
@@ -84,7 +88,7 @@ const WINDOW_OVERFLOW = 'a window beyond 2^31 - 1'
 export abstract class Connection<Host extends ConnectionHost> {
   protected readonly host: Host
   protected readonly streams: StreamSet
-  /** The highest peer-initiated stream ID that was passed to the owner. */
+  /** The highest peer-initiated stream ID that was accepted, which is reported in GOAWAY. */
   protected lastAcceptedId = 0
   /** The error code of the peer's most recent GOAWAY. */
   protected peerGoAwayCode: number | undefined
@@ -135,7 +139,10 @@ export abstract class Connection<Host extends ConnectionHost> {
     return this.hasSettings ? this.streams.peerSettings : undefined
   }
 
-  /** The stream with a partially received head or trailers, for the owner's header timeout. */
+  /**
+   * The ID of the stream whose headers or trailers are partially received. The caller uses it to
+   * enforce the header timeout.
+   */
   get incompleteHeadId(): number | undefined {
     return this.block?.streamId ?? this.reader.incompleteHeadersId
   }
@@ -143,8 +150,8 @@ export abstract class Connection<Host extends ConnectionHost> {
   /**
    * Processes data from the peer, which may be split anywhere. Handlers receive views into `bytes`,
    * so it must not be modified afterwards. Stops after `framesMax` frames and returns the
-   * unprocessed bytes, which must be passed in next. A large head counts as many frames, however
-   * well HPACK compressed it.
+   * unprocessed bytes, which the caller must pass to the next call. Large headers count as several
+   * frames, based on their decoded size.
    */
   receive(bytes: Uint8Array, nowMs: number, framesMax = Number.POSITIVE_INFINITY): Uint8Array {
     if (this.hasClosed) return NO_BYTES
@@ -188,7 +195,7 @@ export abstract class Connection<Host extends ConnectionHost> {
     this.fail({ kind: 'local', code, detail: 'closed by this side' })
   }
 
-  /** Like `close`, but with a cause supplied by the caller. */
+  /** Closes the connection and all streams immediately with the given cause, sending GOAWAY. */
   fail(cause: CloseCause): void {
     if (this.hasClosed) return
     this.streams.writer.goAway(this.lastAcceptedId, cause.code)
@@ -302,7 +309,7 @@ export abstract class Connection<Host extends ConnectionHost> {
     const isEnd = (frame.flags & Flag.endStream) !== 0
     const endsStream = isEnd && this.streams.get(frame.streamId) !== undefined
     if (frame.payload.length < TINY_DATA_BYTES && !endsStream) {
-      // A client can make a proxy or service send one-byte frames, but not empty ones.
+      // A client can make a proxy or service send one-byte DATA frames, but not empty frames.
       const isEmptyFrame = frame.payload.length === 0 && this.streams.config.isShared && !isEnd
       if (!this.checkFloodLimit(isEmptyFrame ? 'noop' : 'tinyData')) return
     }
@@ -315,7 +322,7 @@ export abstract class Connection<Host extends ConnectionHost> {
     if (stream !== undefined) this.streamError(stream, stream.onData(frame))
   }
 
-  /** §6.2 */
+  /** Handles a HEADERS frame (RFC 9113 §6.2). */
   private onHeaders(frame: Frame): void {
     if ((frame.flags & Flag.endHeaders) !== 0) {
       return this.onFieldBlock(frame.streamId, frame.payload, (frame.flags & Flag.endStream) !== 0)
@@ -325,7 +332,7 @@ export abstract class Connection<Host extends ConnectionHost> {
     this.block.add(frame.payload)
   }
 
-  /** §6.10 */
+  /** Handles a CONTINUATION frame (RFC 9113 §6.10). */
   private onContinuation(block: FieldBlock, frame: Frame): void {
     if (frame.type !== FrameType.continuation || frame.streamId !== block.streamId) {
       return this.failProtocol(ErrorCode.protocol, 'another frame within a field block')
@@ -341,7 +348,10 @@ export abstract class Connection<Host extends ConnectionHost> {
     this.onFieldBlock(block.streamId, block.join(), block.endsStream)
   }
 
-  /** Every block is decoded, even on a closed stream, as it may update the HPACK table (§4.3). */
+  /**
+   * Handles a complete header block. It is decoded even on a closed stream, because it may update
+   * the HPACK table (RFC 9113 §4.3).
+   */
   private onFieldBlock(id: number, block: Uint8Array, isLast: boolean): void {
     const { headBytesMax, headersMax } = this.streams.config
     const decoded = this.decoder.decode(block, {
@@ -365,7 +375,7 @@ export abstract class Connection<Host extends ConnectionHost> {
     if (!stream.hasHead) this.checkFloodLimit('noop')
   }
 
-  /** §6.4 */
+  /** Handles an RST_STREAM frame (RFC 9113 §6.4). */
   private onReset({ streamId, payload }: Frame): void {
     const stream = this.resolveStream('reset', streamId)
     if (stream !== undefined && this.checkFloodLimit('reset'))
@@ -394,7 +404,7 @@ export abstract class Connection<Host extends ConnectionHost> {
     streams.scheduler.run()
   }
 
-  /** §6.7 */
+  /** Handles a PING frame (RFC 9113 §6.7). */
   private onPing({ flags, payload }: Frame): void {
     const low = readUint32(payload, 4)
     if ((flags & Flag.ack) !== 0) return this.onPingAck(low)
@@ -403,8 +413,8 @@ export abstract class Connection<Host extends ConnectionHost> {
   }
 
   /**
-   * Handles GOAWAY (§6.8). Like SETTINGS it may iterate over all streams, so it shares that flood
-   * limit.
+   * Handles a GOAWAY frame (RFC 9113 §6.8). It counts against the SETTINGS flood limit, because
+   * both frame types may iterate over all streams.
    */
   private onGoAway({ payload }: Frame): void {
     if (!this.checkFloodLimit('settings')) return
@@ -417,7 +427,7 @@ export abstract class Connection<Host extends ConnectionHost> {
     this.closeIfDrained()
   }
 
-  /** §6.9 */
+  /** Handles a WINDOW_UPDATE frame (RFC 9113 §6.9). */
   private onWindowUpdate({ streamId, payload }: Frame): void {
     const { scheduler, flood } = this.streams
     if (!flood.recordWindowUpdate() && !this.checkFloodLimit('noop')) return
@@ -438,8 +448,8 @@ export abstract class Connection<Host extends ConnectionHost> {
   }
 
   /**
-   * Returns the stream that should process a frame. If the state table does not accept the frame,
-   * applies the table's verdict (§5.1) and returns undefined.
+   * Returns the stream that should process a frame. If the stream's state does not allow the frame,
+   * ignores it or raises an error (RFC 9113 §5.1) and returns undefined.
    */
   private resolveStream(event: FrameEvent, id: number): Http2Stream | undefined {
     const stream = this.streams.get(id)
@@ -447,7 +457,8 @@ export abstract class Connection<Host extends ConnectionHost> {
     const verdict = STATES[state][event]
     if (verdict === 'take') return stream
     if (verdict === 'ignore') {
-      // WINDOW_UPDATE was already counted. A full window of DATA may be in flight after a reset.
+      // Count only HEADERS and RST_STREAM against the flood limit. WINDOW_UPDATE was already
+      // counted, and a full window of DATA may legitimately be in flight after a reset.
       if (event === 'headers' || event === 'reset') this.checkFloodLimit('noop')
       return undefined
     }
@@ -460,7 +471,8 @@ export abstract class Connection<Host extends ConnectionHost> {
   }
 
   /**
-   * Raises a stream error (§5.4.2). A reset that the peer provokes counts like one that it sends.
+   * Raises a stream error (RFC 9113 §5.4.2). Resets that the peer provokes count against the same
+   * flood limit as resets that it sends.
    */
   private streamError(stream: Http2Stream, cause: CloseCause | undefined): void {
     if (cause !== undefined && this.checkFloodLimit('reset') && this.checkReplyLimit())

@@ -21,10 +21,20 @@ const { noop, ping, refusal, settings, tinyData } = FLOOD_LIMITS
  */
 test.each<[string, string, number, Buffer | ((id: number) => Buffer[])]>([
   ['rapid resets', 'reset', 500, (id) => [post(id), frames.reset(id, 8)]],
-  ['resets by zero credit', 'reset', 500, (id) => [post(id), frames.windowUpdate(id, 0)]],
-  ['resets by overflow', 'reset', 500, (id) => [post(id), frames.windowUpdate(id, 2 ** 31 - 1)]],
-  ['resets by late DATA', 'reset', 500, (id) => [get(id), frames.data(id, 'later')]],
-  ['resets by a second head', 'reset', 500, (id) => [post(id), post(id)]],
+  [
+    'resets caused by a zero WINDOW_UPDATE',
+    'reset',
+    500,
+    (id) => [post(id), frames.windowUpdate(id, 0)],
+  ],
+  [
+    'resets caused by window overflow',
+    'reset',
+    500,
+    (id) => [post(id), frames.windowUpdate(id, 2 ** 31 - 1)],
+  ],
+  ['resets caused by late DATA', 'reset', 500, (id) => [get(id), frames.data(id, 'later')]],
+  ['resets caused by a second HEADERS', 'reset', 500, (id) => [post(id), post(id)]],
   ['malformed requests', 'refusal', refusal, (id) => [frames.head(id, [])]],
   ['PINGs', 'ping', ping, frames.ping()],
   ['SETTINGS', 'settings', settings, frames.settings()],
@@ -34,10 +44,10 @@ test.each<[string, string, number, Buffer | ((id: number) => Buffer[])]>([
   ['tiny DATA', 'tinyData', tinyData, frames.data(1, 'a')],
   ['PRIORITY', 'noop', noop, frames.priority(1, 3)],
   ['unknown frames', 'noop', noop, rawFrame(77, 0, 0)],
-  ['answers to no PING', 'noop', noop, rawFrame(6, 1, 0, Buffer.alloc(8))],
-  ['unearned credit', 'noop', noop, frames.windowUpdate(0, 1)],
+  ['unsolicited PING ACKs', 'noop', noop, rawFrame(6, 1, 0, Buffer.alloc(8))],
+  ['unnecessary WINDOW_UPDATEs', 'noop', noop, frames.windowUpdate(0, 1)],
 ])(
-  '%s are allowed up to the per-second limit, and treated as a flood above it',
+  '%s are allowed up to the per-second limit and treated as a flood above the limit',
   (_, detail, limit, one) => {
     const server = new ScriptedServer().send(post(1))
     let id = 1
@@ -53,19 +63,19 @@ test.each<[string, string, number, Buffer | ((id: number) => Buffer[])]>([
   },
 )
 
-test('opening far more streams than the limit is a flood', () => {
+test('opening far more streams than the concurrency limit is detected as a flood', () => {
   const server = new ScriptedServer({ streamsMax: 1 })
   for (let i = 0; i <= refusal; i++) server.send(get(2 * i + 1))
   expect(server.cause).toBeUndefined()
   expect(server.send(get(99_999)).cause?.detail).toBe('refusal')
 })
 
-test('empty CONTINUATION frames are a flood', () => {
+test('repeated empty CONTINUATION frames are detected as a flood', () => {
   const server = new ScriptedServer().send(rawFrame(1, 0, 1), times(16, rawFrame(9, 0, 1)))
   expect(server.cause?.detail).toBe('continuation')
 })
 
-test('one large HPACK-indexed cookie per request is not a flood, but many copies of it are', () => {
+test('one large HPACK-indexed cookie per request is allowed, but many copies of it are detected as a flood', () => {
   const server = new ScriptedServer({ streamsMax: 10_000 })
   const request = [0x82, 0x86, 0x84]
   // A cookie of 3,967 bytes enters the table, where it has the index 62.
@@ -79,7 +89,7 @@ test('one large HPACK-indexed cookie per request is not a flood, but many copies
   expect(server.cause?.detail).toBe('expansion')
 })
 
-test('a WINDOW_UPDATE for each small DATA frame is not a flood, but a trickle of unsolicited ones is', () => {
+test('a WINDOW_UPDATE per small DATA frame is allowed, but unsolicited WINDOW_UPDATEs are detected as a flood', () => {
   const server = new ScriptedServer().send(get(1))
   const stream = server.stream(1)
   stream.respond(OK, false)
@@ -91,7 +101,7 @@ test('a WINDOW_UPDATE for each small DATA frame is not a flood, but a trickle of
   expect(server.send(times(noop + 99, frames.windowUpdate(1, 1))).cause?.detail).toBe('noop')
 })
 
-test('unread PING replies are bounded, however slowly the peer sends PINGs', () => {
+test('the queue of unread PING replies is bounded, however slowly the peer sends PINGs', () => {
   const server = new ScriptedServer()
   server.connection.setCongested(true)
   for (; server.nowMs < 10_000; server.nowMs += 1_000) server.send(times(1_000, frames.ping()))
@@ -99,7 +109,7 @@ test('unread PING replies are bounded, however slowly the peer sends PINGs', () 
   expect(server.send(frames.ping()).cause?.detail).toBe('unread replies')
 })
 
-test('new requests are refused while 1 MiB of heads is queued on a congested transport', () => {
+test('new requests are refused while 1 MiB of response headers is queued on a congested transport', () => {
   const server = new ScriptedServer().send(get(1))
   server.connection.setCongested(true)
   server.stream(1).respond({ status: 200, headers: ['a', '~'.repeat(2 ** 20)] }, true)
@@ -115,7 +125,7 @@ test('small responses queued on a congested transport are counted by their memor
   expect(server.streams.size).toBeLessThanOrEqual(4_096)
 })
 
-test('an endless series of 1xx responses is a flood', () => {
+test('an endless series of 1xx responses is detected as a flood', () => {
   const client = new ScriptedClient().open()
   client.send(times(noop + 1, frames.head(1, [[':status', '100']])))
   expect(client.cause?.detail).toBe('noop')

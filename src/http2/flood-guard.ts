@@ -3,24 +3,32 @@ import type { ConnectionConfig } from './config.ts'
 
 /** Per-second limits for frames that are nearly free for the peer to send (§10.5). */
 export const FLOOD_LIMITS = {
-  /** Clients that estimate bandwidth send one PING per RTT. */
+  /** PING frames. Clients that estimate bandwidth send one per RTT. */
   ping: 10_000,
-  /** Each frame counts once, plus once per 16 settings. One frame may iterate over all streams. */
+  /**
+   * SETTINGS frames, which may iterate over all streams. Each counts once, plus once per 16
+   * settings.
+   */
   settings: 1_000,
-  /** Requests that exceed a limit. A client may send some before it has learned the limit. */
+  /**
+   * Requests rejected for exceeding a limit. A client may send a few before it receives our
+   * SETTINGS.
+   */
   refusal: 2_000,
   /** DATA frames that are smaller than any gRPC message and do not end a stream. */
   tinyData: 30_000,
   /** PRIORITY, 1xx, unknown frame types, frames on closed streams, unsolicited WINDOW_UPDATEs. */
   noop: 30_000,
   /**
-   * Decoded header bytes in excess of a normal compression ratio (an HPACK bomb). Must be well
-   * below what one client can get decoded in its share of a busy event loop.
+   * Decoded header bytes in excess of a normal compression ratio (an HPACK bomb). The limit must be
+   * low enough that one client can still reach it when the event loop is busy.
    */
   expansion: 4 * 1024 * 1024,
 } as const satisfies Record<string, number>
 
-/** The limit for `reset` comes from the configuration (`resetsMax`). */
+/**
+ * The kinds of flood that are rate-limited. The limit for `reset` is configurable (`resetsMax`).
+ */
 export type FloodKind = keyof typeof FLOOD_LIMITS | 'reset'
 
 /** The flood kinds that a client can trigger through a proxy or service; see `isShared`. */

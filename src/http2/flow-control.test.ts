@@ -38,14 +38,14 @@ test('the window is replenished only for consumed bytes, and a blocked stream do
   expect(server.send(frames.data(1, 'a')).sent()).toEqual(['RST 1 3'])
 })
 
-test('the window is replenished automatically for padding', () => {
+test('padding bytes are credited back to the flow-control window automatically', () => {
   const server = new ScriptedServer().send(post(1))
   const padded = rawFrame(0, 8, 1, Buffer.alloc(256, 255))
   for (let i = 0; i < 512; i++) server.send(padded)
   expect(server.sent()).toEqual([`WINDOW 1 ${128 * KIB}`])
 })
 
-test('the connection window is also replenished for discarded DATA', () => {
+test('discarded DATA frames are credited back to the connection window', () => {
   const server = new ScriptedServer().send(post(1))
   server.stream(1).reset(8)
   const mebibyte = Buffer.concat(fullFrames(1, 64))
@@ -71,7 +71,7 @@ test.each([
   expect(budget).toMatchObject({ held: 0, grown: 0 })
 })
 
-test("a stream over the buffer limit is reset, and a closed stream's data counts until it is consumed", () => {
+test("a stream over the buffer limit is reset, and a closed stream's data counts toward the limit until it is consumed", () => {
   const budget = countingBudget()
   const server = new ScriptedServer({ heldBytesMax: 20 * KIB, budget })
   server.send(post(1), post(3), rawFrame(0, 1, 1, FULL))
@@ -121,7 +121,7 @@ test('lowering the initial window size can make a window negative, and trailers 
   expect(server.sent()).toEqual(['SETTINGS ACK', 'DATA 1 3', 'HEADERS 1 a b END'])
 })
 
-test('a stream stalled on a zero window times out, but one on a slow, progressing transport does not', () => {
+test('a stream stalled on a zero window times out, but a stream making slow progress does not', () => {
   const server = responding(0, { writeStallTimeoutMs: 1_000 }).send(frames.windowUpdate(3, 9))
   server.connection.setCongested(true)
   for (const stream of server.streams.values()) stream.write(Buffer.alloc(9))

@@ -22,7 +22,9 @@ export interface ResponseHead {
 
 /** Describes why a message is malformed (§8.1.1). */
 export class Malformed {
-  /** One of a small set of fixed strings, so it is safe to use as a metric label. */
+  /**
+   * The violated rule. It is one of a few fixed strings, so it is safe to use as a metric label.
+   */
   readonly rule: string
   /** The offending header's name, unless `rule` already includes it. Supplied by the peer. */
   readonly name: string | undefined
@@ -48,7 +50,7 @@ const UPPER_CASE = /[A-Z]/
 const SCHEME = /^[a-z][a-z\d+.-]*$/i
 const WEB_SCHEME = /^https?$/i
 const STATUS = /^[1-9]\d\d$/
-/** Up to 15 digits always fit in a safe integer. */
+/** Matches a Content-Length value. Up to 15 digits always fit in a safe integer. */
 const LENGTH = /^\d{1,15}$/
 
 export function parseRequest(
@@ -147,7 +149,7 @@ function splitHeaderList(
   return { pseudo, headers }
 }
 
-/** §8.3.1, §8.5 */
+/** Validates the pseudo-headers that make up the request target (RFC 9113 §8.3.1, §8.5). */
 function validateTarget(head: RequestHead): string | undefined {
   const { method, scheme, path, protocol } = head
   if (method === 'CONNECT' && protocol === undefined) {
@@ -162,8 +164,8 @@ function validateTarget(head: RequestHead): string | undefined {
 }
 
 /**
- * Checks only the syntax. The owner verifies that `:authority` is a valid host and matches `host`,
- * because it can respond with a 400.
+ * Validates the syntax of `:authority`. The caller checks that it is a valid host and matches the
+ * Host header, because the caller can respond with a 400.
  */
 function validateAuthority({ authority, headers }: RequestHead): string | undefined {
   if (headerCount(headers, 'host') > 1) return 'more than one host'
@@ -178,7 +180,7 @@ function hasOuterWhitespace(text: string): boolean {
   )
 }
 
-/** §8.2.2 */
+/** Whether a header is connection-specific, and so forbidden in HTTP/2 (RFC 9113 §8.2.2). */
 function isConnectionSpecific(name: string, value: string): boolean {
   return name === 'te' ? value.toLowerCase() !== 'trailers' : CONNECTION_HEADERS.has(name)
 }

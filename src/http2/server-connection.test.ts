@@ -68,7 +68,7 @@ test.each<[string, Http2Field[]]>([
   ['less DATA than content-length', withField('content-length', '1')],
   ['CONNECT takes :authority only', requestFields('CONNECT', [':authority', 'a:1'])],
   ['unexpected :protocol', requestFields('CONNECT', [':protocol', 'websocket'])],
-])('a malformed request is rejected, and the next one is served: %s (%#)', (rule, fields) => {
+])('a malformed request is rejected, and the next request is served: %s (%#)', (rule, fields) => {
   const server = new ScriptedServer().send(frames.head(1, fields, LAST), get(3))
   expect(server.heard()).toEqual([`malformed: ${rule}`, '3 GET'])
   expect(server.sent()).toEqual(['HEADERS 1 :status 400 END', 'RST 1 1'])
@@ -123,7 +123,7 @@ test('plain and extended CONNECT are accepted, and :protocol is rejected on othe
   expect(server.send(frames.head(3, [], LAST)).heard()).toEqual(['3 closed malformed 1'])
 })
 
-test('an oversized head gets a 431, even on the first request, and a page load of them is not a flood', () => {
+test('oversized request headers get a 431, even on the first request, and a burst of them is not treated as a flood', () => {
   const server = new ScriptedServer({ headBytesMax: 1_000, headersMax: 4 })
   const cookie: Http2Field = ['cookie', 'c'.repeat(1_000)]
   server.send(get(1, cookie), post(3, ['a', ''], ['b', '']), frames.data(3, 'late'))
@@ -136,13 +136,13 @@ test('an oversized head gets a 431, even on the first request, and a page load o
   expect(server.send(get(2_001)).heard()).toEqual(['2001 GET'])
 })
 
-test('a head far above the limit closes the connection, but is not reported as a flood', () => {
+test('request headers far above the size limit close the connection, but are not reported as a flood', () => {
   const server = new ScriptedServer().send(rawFrame(1, 0, 1))
   for (let i = 0; i < 17; i++) server.send(rawFrame(9, 0, 1, Buffer.alloc(16_384)))
   expect(server.send(rawFrame(9, 4, 1)).heard()).toEqual(['closed head-too-large 11'])
 })
 
-test('an endless head is a flood', () => {
+test('a header block that never ends is detected as a flood', () => {
   const server = new ScriptedServer().send(rawFrame(1, 0, 1))
   for (let i = 0; i < 128; i++) server.send(rawFrame(9, 0, 1, Buffer.alloc(16_384)))
   expect(server.heard()).toEqual([])
@@ -150,22 +150,30 @@ test('an endless head is a flood', () => {
 })
 
 test.each<[string, Buffer[], number]>([
-  ['a long frame', [rawFrame(0, 0, 1, Buffer.alloc(16_385)).subarray(0, 9)], ErrorCode.frameSize],
+  [
+    'an oversized frame',
+    [rawFrame(0, 0, 1, Buffer.alloc(16_385)).subarray(0, 9)],
+    ErrorCode.frameSize,
+  ],
   ['a short PING', [rawFrame(6, 0, 0, [1])], ErrorCode.frameSize],
-  ['no room for the priority', [rawFrame(1, 36, 3, [0])], ErrorCode.frameSize],
+  ['a frame too short for its priority fields', [rawFrame(1, 36, 3, [0])], ErrorCode.frameSize],
   ['too much padding', [rawFrame(0, 8, 1, [1])], ErrorCode.protocol],
   ['DATA on stream 0', [frames.data(0, 'a')], ErrorCode.protocol],
   ['SETTINGS on a stream', [rawFrame(4, 0, 1)], ErrorCode.protocol],
   ['DATA on an idle stream', [frames.data(3, 'a')], ErrorCode.protocol],
   ['a reset of an idle stream', [frames.reset(3, 8)], ErrorCode.protocol],
-  ['an even id', [get(2)], ErrorCode.protocol],
-  ['a push', [rawFrame(5, 4, 1, [0, 0, 0, 2])], ErrorCode.protocol],
+  ['an even stream ID', [get(2)], ErrorCode.protocol],
+  ['a PUSH_PROMISE', [rawFrame(5, 4, 1, [0, 0, 0, 2])], ErrorCode.protocol],
   ['a lone CONTINUATION', [frames.continuation(1, [])], ErrorCode.protocol],
-  ['a frame within a block', [rawFrame(1, 0, 3), frames.ping()], ErrorCode.protocol],
-  ['a broken block', [rawFrame(1, 4, 3, [0x80])], ErrorCode.compression],
+  ['a frame inside a header block', [rawFrame(1, 0, 3), frames.ping()], ErrorCode.protocol],
+  ['a malformed header block', [rawFrame(1, 4, 3, [0x80])], ErrorCode.compression],
   ['an invalid setting', [frames.settings([[5, 1]])], ErrorCode.protocol],
-  ['no credit', [frames.windowUpdate(0, 0)], ErrorCode.protocol],
-  ['too much credit', [frames.windowUpdate(0, 2 ** 31 - 1)], ErrorCode.flowControl],
+  ['a zero WINDOW_UPDATE', [frames.windowUpdate(0, 0)], ErrorCode.protocol],
+  [
+    'a WINDOW_UPDATE that overflows the window',
+    [frames.windowUpdate(0, 2 ** 31 - 1)],
+    ErrorCode.flowControl,
+  ],
   [
     'a setting that overflows a window',
     [frames.windowUpdate(1, 1), frames.settings([[4, 2 ** 31 - 1]])],
@@ -188,7 +196,7 @@ test.each([Buffer.from('GET / HTTP/1.1'), Buffer.concat([PREFACE, frames.ping()]
   },
 )
 
-test('late DATA is handled according to how the stream was closed', () => {
+test('DATA on a closed stream is ignored, gets RST_STREAM or causes GOAWAY, depending on how the stream was closed', () => {
   const server = new ScriptedServer().send(post(1), post(3), get(5), get(7), frames.reset(3, 77))
   server.stream(1).reset(ErrorCode.internal)
   server.stream(7).respond(OK, true)
@@ -204,14 +212,14 @@ test('trailers for a stream that was reset long ago are ignored', () => {
   expect([server.sent(), server.heard()]).toEqual([[], []])
 })
 
-test('streams above the concurrency limit are refused until one closes', () => {
+test('streams above the concurrency limit are refused until an open stream closes', () => {
   const server = new ScriptedServer({ streamsMax: 1 }).send(get(1), post(3), frames.data(3, 'a'))
   expect(server.sent()).toEqual(['RST 3 7'])
   server.stream(1).respond(OK, true)
   expect(server.clear().send(get(5)).heard()).toEqual(['5 GET'])
 })
 
-test('a finished stream sends its whole response, and then stops the upload', () => {
+test('a stream that finishes before the upload sends its whole response, and then cancels the upload', () => {
   const server = new ScriptedServer().send(frames.settings([[4, 1]]), post(1)).clear()
   const stream = server.stream(1)
   stream.respond(OK, false)

@@ -10,13 +10,14 @@ import type { Stream } from './stream/stream.ts'
 
 export interface ServerHost extends ConnectionHost {
   /**
-   * Called for a valid request. The host must attach a handler to the stream, or finish or reset
-   * it, before returning. If `hasBody` is false, the request is complete and the handler's `end` is
-   * not called.
+   * Called for a valid request. Before returning, the callback must attach a handler to the stream,
+   * or finish or reset it. If `hasBody` is false, the request is complete and the handler's `end`
+   * is not called.
    */
   request(stream: Stream, head: RequestHead, hasBody: boolean): void
   /**
-   * A head exceeds `headBytesMax` or `headersMax`. Respond with 431; `finish` was already called.
+   * Called when request headers exceed `headBytesMax` or `headersMax`. The callback must respond
+   * with 431. The request body is already being discarded.
    */
   headTooLarge(stream: Stream): void
   /**
@@ -27,10 +28,13 @@ export interface ServerHost extends ConnectionHost {
   malformed(stream: Stream, error: Malformed, list: Readonly<RawHeaders>): void
 }
 
-/** New requests are refused while this many bytes of control frames are queued by backpressure. */
+/**
+ * New requests are refused while backpressure keeps more than this many bytes of control frames
+ * queued.
+ */
 const UNREAD_CONTROL_BYTES_MAX = 1024 * 1024
 
-/** The payload of the PING between the two GOAWAY frames. */
+/** The payload of the PING sent between the two GOAWAY frames of a graceful shutdown. */
 const SHUTDOWN_PING = 0x62_79_65
 
 const MISSING_BODY = new Malformed('less DATA than content-length')
@@ -95,7 +99,7 @@ export class ServerConnection extends Connection<ServerHost> {
   protected onStreamOpened(id: number, list: RawHeaders | undefined, isLast: boolean): void {
     const { config, size } = this.streams
     if (id % 2 === 0)
-      return this.failProtocol(ErrorCode.protocol, `HEADERS on the even stream ${id}`)
+      return this.failProtocol(ErrorCode.protocol, `client sent HEADERS on even-numbered stream ${id}`)
     const isFull = size >= config.streamsMax || this.unreadControlBytes > UNREAD_CONTROL_BYTES_MAX
     if (isFull || this.shutdown.step === 'final') {
       if (this.checkFloodLimit('refusal')) this.refuse(id, ErrorCode.refusedStream)
@@ -124,7 +128,7 @@ export class ServerConnection extends Connection<ServerHost> {
     // Update the state first, so that a synchronous response does not reset a complete request.
     if (isLast) stream.onPeerEnd([])
     this.host.request(stream, head, !isLast)
-    assert(stream.isHandled, 'the host must attach a handler to the stream, or finish or reset it')
+    assert(stream.isHandled, 'the request callback must attach a handler to the stream, or finish or reset it')
   }
 
   private acceptStream(id: number, method: string, expectedBytes: number | undefined): Http2Stream {
@@ -132,13 +136,16 @@ export class ServerConnection extends Connection<ServerHost> {
     return this.streams.add(id, method, expectedBytes)
   }
 
-  /** A malformed request is never routed, so it counts against the `refusal` flood limit. */
+  /**
+   * Rejects a malformed request. It never reaches routing, so it counts against the flood limit for
+   * rejected requests.
+   */
   private rejectMalformed(id: number, error: Malformed, list: RawHeaders, isLast: boolean): void {
     if (!this.checkFloodLimit('refusal')) return
     const stream = this.acceptStream(id, '', undefined)
     this.host.malformed(stream, error, list)
-    // curl discards the response if its upload fails with an error, so stop it with NO_ERROR
-    // (§8.1).
+    // curl discards the response if its upload is reset with an error code, so stop an unfinished
+    // upload with NO_ERROR (RFC 9113 §8.1).
     if (isLast) stream.abort({ kind: 'malformed', code: ErrorCode.protocol, detail: error.rule })
     else stream.finish()
   }

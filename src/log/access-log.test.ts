@@ -72,7 +72,7 @@ test('without an allow or block list, no headers are logged', () => {
   })
 })
 
-test('with all headers enabled, a line has every key that the Go Piko logs', () => {
+test('with all headers enabled, an access log line has every field that Go Piko logs', () => {
   expect(logged({})).toEqual({
     level: 'info',
     request: {
@@ -99,7 +99,7 @@ test.each(['authorization', 'Cookie', 'Proxy-Authorization', 'SET-COOKIE', 'x-pi
   },
 )
 
-test('an allow list logs only the listed headers, and a block list logs all others', () => {
+test('an allow list logs only the listed headers, and a block list logs all unlisted headers', () => {
   const allow = logged({}, { requestHeaders: { allowList: ['ACCEPT'], blockList: [] } })
   expect(Object.keys(allow.request['request_headers'] as object)).toEqual(['Accept'])
   const block = logged({}, { requestHeaders: { allowList: [], blockList: ['accept'] } })
@@ -112,7 +112,7 @@ test('a server error is logged at warn level or above', () => {
   expect(logged({ status: 404 }).level).toBe('info')
 })
 
-test('a disabled log writes nothing', () => {
+test('a disabled access log writes nothing', () => {
   const log = new AccessLog(new RecordingLogger(), { ...OPTIONS, disable: true })
   expect(log.isEnabled(200)).toBe(false)
 })
@@ -137,7 +137,7 @@ test('every line is valid JSON and preserves header values, whatever characters 
   )
 })
 
-test('an oversized line keeps the method, host and path, and is marked as cut', () => {
+test('an oversized log line keeps the method, host and path, and is marked as truncated', () => {
   const requestFields = ['X-Long', '\u0000'.repeat(20_000)]
   const logger = new RecordingLogger()
   const log = new AccessLog(logger, { ...OPTIONS, maxLineBytes: 1_024 })

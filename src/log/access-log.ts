@@ -17,7 +17,7 @@ export interface AccessRecord {
   readonly host: string
   /** The request target. Its query is not logged, because it may contain secrets. */
   readonly target: string
-  /** For example, `HTTP/1.1`. */
+  /** The HTTP version, e.g. `HTTP/1.1`. */
   readonly proto: string
   readonly status: number
   readonly durationMs: number
@@ -44,8 +44,8 @@ export interface AccessLogOptions {
   /** The level for ordinary requests. Server errors are logged at `warn` or above. */
   readonly level: LogLevel
   /**
-   * Longer lines are logged without headers, with method, host and path truncated, and marked
-   * `cut`.
+   * Maximum log line length. Longer lines are logged without headers, with the method, host and
+   * path truncated, and with `"cut":true`.
    */
   readonly maxLineBytes: number
   readonly requestHeaders: HeaderFilter
@@ -85,7 +85,9 @@ const KEYS = {
   cut: Buffer.from(',"cut":true'),
 } as const
 
-/** Writes one compact line per request. Its keys are a superset of the Go Piko's. */
+/**
+ * The access log, with one compact line per request. Its JSON keys are a superset of the Go Piko's.
+ */
 export class AccessLog {
   private readonly logger: Logger
   private level: LogLevel

@@ -36,7 +36,7 @@ test('lines beyond the buffer limit are dropped and counted while the descriptor
   closeSync(fd)
 })
 
-test('close waits for a slow reader, but not for a stalled one', async () => {
+test('close() waits for a slow reader, but not for a stalled reader', async () => {
   const path = join(mkdtempSync(join(tmpdir(), 'piko-log-')), 'pipe')
   execFileSync('mkfifo', [path])
   const reader = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK)
@@ -67,7 +67,7 @@ test('close waits for a slow reader, but not for a stalled one', async () => {
   expect(closed).toHaveBeenCalled()
 })
 
-test('lines that arrive during a write are also batched', async () => {
+test('lines logged while a write is in flight are batched into the next write', async () => {
   const path = join(mkdtempSync(join(tmpdir(), 'piko-log-')), 'log')
   const fd = openSync(path, 'w')
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })

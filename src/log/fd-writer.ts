@@ -2,15 +2,15 @@ import { write, writeSync } from 'node:fs'
 import { errorCode } from '../std/errors.ts'
 
 /**
- * Lines are batched for this long, or up to this many bytes, because a write costs as much as
- * proxying a request.
+ * Log lines are batched for this long, or until `BATCH_BYTES` are buffered. One write per line
+ * would cost as much as proxying a request.
  */
 const BATCH_DELAY_MS = 20
 const BATCH_BYTES = 65_536
 /** Maximum bytes buffered for a slow reader. Further lines are dropped. */
 const BUFFERED_BYTES_MAX = 8_388_608
 const RETRY_MS = 20
-/** On close, give up on a reader that has made no progress for this long. */
+/** How long `close` waits for a reader that is making no progress. */
 const STALL_TIMEOUT_MS = 10_000
 
 /**

@@ -48,7 +48,7 @@ interface HeaderFormat {
 interface HeaderDecision {
   /** The name as spelled in the request. */
   readonly name: string
-  /** Undefined if the header is not logged. */
+  /** How to log the header, or undefined if it is not logged. */
   readonly format: HeaderFormat | undefined
 }
 
@@ -68,8 +68,8 @@ export class FieldSelection {
   private readonly byName = new Map<string, HeaderDecision>()
   private readonly byLowerName = new Map<string, HeaderFormat>()
   /**
-   * The decisions for the most recent headers, by position. Consecutive requests often have the
-   * same headers.
+   * The logging decisions for the previous request's headers, by position. Consecutive requests
+   * often have the same headers, so this saves a map lookup.
    */
   private readonly decisions: HeaderDecision[] = []
   /** Scratch buffer for `read`. */

@@ -26,7 +26,7 @@ test('an integer is written in decimal', () => {
   )
 })
 
-test('pieces are appended, and the buffer grows to fit long input', () => {
+test('appended values are concatenated, and the buffer grows to fit long input', () => {
   const json = new JsonBytes()
   json.raw(Buffer.from('{"a":'))
   json.string('x'.repeat(100_000))

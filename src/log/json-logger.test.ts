@@ -31,7 +31,7 @@ test('a line has level, ts, subsystem and msg in this order, then the fields', (
   )
 })
 
-test('messages below the level are not written', () => {
+test('messages below the configured log level are not written', () => {
   const { logger, messages } = logged({ level: 'warn' })
   logger.debug('a')
   logger.info('b')
@@ -42,7 +42,7 @@ test('messages below the level are not written', () => {
   expect(logger.isEnabled('warn')).toBe(true)
 })
 
-test('a listed subsystem and its children log at every level, but similarly named ones do not', () => {
+test('a subsystem in the subsystems list and its children log at every level, but similarly named subsystems do not', () => {
   const { logger, messages } = logged({ level: 'error', subsystems: ['proxy'] })
   logger.child('proxy').debug('itself')
   logger.child('proxy').child('access').debug('below')
@@ -75,7 +75,7 @@ test('an error is logged as its message, causes and code', () => {
   ])
 })
 
-test('secrets are masked, circular values and reserved names are handled', () => {
+test('secrets are masked, circular values do not throw, and reserved field names are renamed', () => {
   const { logger, lines, entries } = logged()
   const circle: Record<string, unknown> = {}
   circle['self'] = circle
@@ -98,7 +98,7 @@ test('a destination that throws or fails does not crash the program', async () =
   await expect(throwing.close()).resolves.toBeUndefined()
 })
 
-test('a full disk only loses messages', async () => {
+test('a full disk drops log lines without crashing the process', async () => {
   const fd = openSync('/dev/full', 'w')
   const writer = new FdWriter(fd)
   const log = openLog({ level: 'info', format: 'json', subsystems: [] }, writer)

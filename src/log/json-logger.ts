@@ -22,7 +22,7 @@ export interface LogDestination {
   close?(): Promise<void> | void
 }
 
-/** A program's root logger, plus the controls that only the program itself should use. */
+/** A program's root logger, with methods to reconfigure and close the log. */
 export interface ProgramLog {
   readonly logger: Logger
   /** Changes the level and format of all loggers, including existing ones. */
@@ -113,7 +113,7 @@ function writeSafely(destination: LogDestination, line: string | Uint8Array): vo
 interface SharedLogState {
   readonly write: (line: string | Uint8Array) => void
   readonly lostLines: () => number
-  /** The reusable buffer for pre-encoded lines. */
+  /** A reusable buffer for building a log line as bytes. */
   readonly line: JsonBytes
   readonly clock: LineClock
   readonly levels: LogLevels
@@ -146,7 +146,7 @@ class ProgramLogger implements Logger {
   /** The logger's subsystem and fields, preformatted for text lines. */
   private readonly texts: { readonly subsystem: string; readonly fields: string }
   private threshold = 0
-  /** The LogLevels version that `threshold` was computed from. */
+  /** The version of the log level settings that `threshold` was computed from. */
   private version = -1
 
   constructor(shared: SharedLogState, subsystem: string, fields: LogFields) {

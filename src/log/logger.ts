@@ -1,4 +1,6 @@
-/** In increasing severity. Each level also enables all higher ones. */
+/**
+ * The log levels in order of increasing severity. Enabling a level also enables all higher ones.
+ */
 export const LOG_LEVELS = ['debug', 'info', 'warn', 'error'] as const
 
 export type LogLevel = (typeof LOG_LEVELS)[number]

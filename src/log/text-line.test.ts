@@ -31,7 +31,7 @@ test.each([
   ['auto', false, 'json'],
   ['json', true, 'json'],
   ['text', false, 'text'],
-] as const)('format %s with terminal %s produces %s', (format, isTerminal, expected) => {
+] as const)('the log format %s with isTerminal=%s produces %s output', (format, isTerminal, expected) => {
   const { logger, lines } = logged(format, { isTerminal })
   logger.info('started')
   expect(lines[0]?.startsWith('{') === true ? 'json' : 'text').toBe(expected)
@@ -56,7 +56,7 @@ test('text: colors are only used when enabled', () => {
   expect(colored.lines[0]).toContain('\u001b[31mERROR\u001b[0m failed')
 })
 
-test('text: errors, secrets, lists and circular values are shown as in JSON', () => {
+test('text format: errors, secrets, lists and circular values are rendered as in the JSON format', () => {
   const { logger, texts } = logged('text')
   const circle: Record<string, unknown> = {}
   circle['self'] = circle

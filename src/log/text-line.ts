@@ -10,7 +10,7 @@ const PRINTABLE = /^[ -~]*$/
 /** Maximum number of cached field names. The program itself uses far fewer. */
 const NAMES_MAX = 1_000
 
-/** ANSI SGR codes for the parts of a line. */
+/** The ANSI color (SGR) codes used in text log lines. */
 const DIM = 2
 const LEVEL_COLORS: Readonly<Record<LogLevel, number>> = { debug: 2, info: 32, warn: 33, error: 31 }
 
@@ -38,18 +38,21 @@ export class TextLines {
     }
   }
 
-  /** Formats a logger's subsystem, with a trailing space. */
+  /** Formats a logger's subsystem name, with a trailing space. */
   subsystem(name: string): string {
     return name === '' ? '' : `${this.colorize(DIM, quoteIfNeeded(name))} `
   }
 
-  /** Formats a line up to its fields. `subsystem` must come from the `subsystem` method. */
+  /**
+   * Formats the start of a log line: time, level, subsystem and message. `subsystem` must already
+   * be formatted.
+   */
   head(level: LogLevel, time: string, subsystem: string, message: string): string {
     const text = PRINTABLE.test(message) ? message : quoteIfNeeded(message)
     return `${this.colorize(DIM, time)} ${this.levels[level]} ${subsystem}${text}`
   }
 
-  /** Formats fields, e.g. ` node-id=n1 reason="nothing listens there"`. */
+  /** Formats log fields, e.g. ` node-id=n1 reason="connection refused"`. */
   fields(fields: LogFields): string {
     let text = ''
     for (const name of Object.keys(fields)) {

@@ -26,16 +26,16 @@ interface Families {
 
 /**
  * Metrics for the TCP connections that a program proxies. Bytes are counted as they flow rather
- * than on close, since a connection may last for days. The proxy has one scope; the agent has one
- * per endpoint.
+ * than on close, since a connection may last for days. The proxy has one set of series; the agent
+ * has one set per endpoint.
  */
 export class ConnectionMetrics {
   private readonly families: Families
   private readonly scopes = new Map<string, ConnectionCounters>()
 
   /**
-   * `prefix` is `piko_proxy` or `piko_agent`. `scopeNames` are the label names that identify a
-   * scope.
+   * `prefix` is the metric name prefix, `piko_proxy` or `piko_agent`. `scopeNames` are the label
+   * names that all of the metrics have.
    */
   constructor(metrics: Metrics, prefix: string, scopeNames: readonly string[] = []) {
     const callbackFamily = { labelNames: scopeNames, make: () => new CallbackValue() }
@@ -63,7 +63,7 @@ export class ConnectionMetrics {
     }
   }
 
-  /** Returns the counters for the scope with these label values. */
+  /** Returns the connection counters for these label values. */
   scope(...labels: readonly string[]): ConnectionCounters {
     const key = labels.join('\n')
     const existing = this.scopes.get(key)
@@ -83,7 +83,7 @@ export class ConnectionMetrics {
   }
 }
 
-/** Counts the connections of one scope. */
+/** Counts the connections and bytes for one combination of label values. */
 export class ConnectionCounters {
   private readonly total: Counter
   private readonly open = new Set<CountedConnection>()

@@ -1,5 +1,6 @@
 /**
- * A metric with labels. It has one member per combination of label values, created on first use.
+ * A metric with labels, like a Prometheus metric vector. It has one child metric (`Member`) per
+ * combination of label values, created on first use.
  */
 export class Family<Member> {
   readonly labelNames: readonly string[]
@@ -11,7 +12,7 @@ export class Family<Member> {
     this.make = make
   }
 
-  /** Returns the member with these label values, given in the order of `labelNames`. */
+  /** Returns the child metric with these label values, given in the order of `labelNames`. */
   with(...labels: readonly string[]): Member {
     const key = toLabelKey(labels)
     let entry = this.members.get(key)
@@ -22,7 +23,7 @@ export class Family<Member> {
     return entry.member
   }
 
-  /** Removes the member with these label values, so that it is no longer exported. */
+  /** Removes the child metric with these label values, so that it is no longer exported. */
   remove(...labels: readonly string[]): void {
     this.members.delete(toLabelKey(labels))
   }

@@ -5,7 +5,7 @@ export const LATENCY_BUCKETS: readonly number[] = [
   0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
 ]
 
-/** 256 B to 4 MiB, growing by a factor of 4. */
+/** Histogram buckets for sizes: 256 B to 4 MiB, growing by a factor of 4. */
 export const SIZE_BUCKETS: readonly number[] = Array.from({ length: 8 }, (_, i) => 256 * 4 ** i)
 
 /**
@@ -17,7 +17,7 @@ const EXEMPLAR_INTERVAL_SECONDS = 1
 /** A histogram with per-bucket counts. Cumulative counts are computed at scrape time. */
 export class Histogram {
   readonly bounds: readonly number[]
-  /** One count per bound, and one for values above all bounds. */
+  /** The count in each bucket: one per upper bound, plus the +Inf bucket. */
   readonly counts: Float64Array
   sum = 0
   /** The latest exemplar of each bucket. Empty until a request is traced. */

@@ -20,7 +20,10 @@ export type MetricValues = readonly {
 /** Cumulative metric types, whose values must be kept after a process exits. */
 const CUMULATIVE_TYPES: ReadonlySet<string> = new Set(['counter', 'histogram'])
 
-/** Per-process limits and the usage they apply to. The maximum across processes is reported. */
+/**
+ * Metrics for per-process limits and their usage. They are merged by taking the maximum across
+ * processes rather than the sum.
+ */
 const PER_PROCESS: ReadonlySet<string> = new Set([
   'nodejs_heap_size_used_bytes',
   'piko_heap_limit_bytes',
@@ -29,8 +32,8 @@ const PER_PROCESS: ReadonlySet<string> = new Set([
 ])
 
 /**
- * The rate of this metric is the utilization of a single process, so it advances with the busiest
- * one.
+ * The event loop busy-time counter. Its rate must stay the utilization of a single process, so the
+ * merged value increases by the busiest process's increase at each scrape.
  */
 const BUSY_SECONDS = 'piko_event_loop_busy_seconds_total'
 
@@ -39,7 +42,10 @@ export class MergedMetrics {
   private readonly read: () => Promise<ReadonlyMap<string, MetricValues>>
   /** Each process's latest snapshot. */
   private readonly snapshots = new Map<string, MetricValues>()
-  /** For each read in flight, the processes that have exited since it started. */
+  /**
+   * For each snapshot request in flight, the ids of the processes that have exited since it
+   * started.
+   */
   private readonly reads = new Set<Set<string>>()
   /** The accumulated totals of processes that have exited. */
   private ended: MetricValues = []
@@ -56,8 +62,8 @@ export class MergedMetrics {
   }
 
   /**
-   * Returns a registry of the merged metrics. For metrics that `localValues` also has, its
-   * aggregator is used.
+   * Returns a registry with the metrics of all processes merged. If a metric exists in this process
+   * (`localValues`), the local aggregator decides how it is merged.
    */
   async registry(localValues: MetricValues): Promise<Registry> {
     await this.update()

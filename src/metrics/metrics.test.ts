@@ -18,7 +18,7 @@ test('counters, families and gauges appear in the text format', async () => {
   expect(text).toContain('# TYPE piko_level gauge\npiko_level 7')
 })
 
-test('a histogram is cumulative and counts values above all bounds', async () => {
+test('histogram buckets are cumulative, and values above the highest bound are counted', async () => {
   const metrics = new Metrics()
   const family = metrics.histogramFamily('piko_size_bytes', 'Sizes.', {
     labelNames: [],
@@ -47,7 +47,7 @@ test('process metrics include event loop utilization and the heap limit', async 
   expect(valueOf('piko_heap_limit_bytes')).toBeGreaterThan(valueOf('nodejs_heap_size_used_bytes'))
 })
 
-test('programs in the same process share the process metric collectors', () => {
+test('Piko components in the same process share the process metric collectors', () => {
   new Metrics().withProcessMetrics()
   const observe = vi.spyOn(PerformanceObserver.prototype, 'observe')
   onTestFinished(() => observe.mockRestore())

@@ -32,7 +32,7 @@ export interface Exposition {
 /** The outcome of the last configuration reload. */
 export interface ReloadState {
   readonly isLastSuccessful: boolean
-  /** Unix time in ms. */
+  /** When the configuration was last loaded successfully, as Unix time in ms. */
   readonly lastSuccessMs: number
 }
 
@@ -130,7 +130,7 @@ export class Metrics {
     return this.customCounterFamily(name, help, { labelNames, make: () => new Counter() })
   }
 
-  /** Registers a labeled counter whose members supply their own `value`. */
+  /** Registers a labeled counter whose child metrics supply their own `value`. */
   customCounterFamily<Member extends { readonly value: number }>(
     name: string,
     help: string,
@@ -153,7 +153,7 @@ export class Metrics {
     return family
   }
 
-  /** Registers a labeled gauge whose members supply their own `value`. */
+  /** Registers a labeled gauge whose child metrics supply their own `value`. */
   gaugeFamily<Member extends { readonly value: number }>(
     name: string,
     help: string,

@@ -4,7 +4,7 @@ import { type Metric, Registry } from 'prom-client'
 export interface Exemplar {
   readonly traceId: string
   readonly value: number
-  /** Unix time in seconds. */
+  /** When the request was observed, as Unix time in seconds. */
   readonly timestampSeconds: number
 }
 
@@ -26,9 +26,9 @@ const TOTAL = /_total$/
 export const OPEN_METRICS_TYPE = Registry.OPENMETRICS_CONTENT_TYPE
 
 /**
- * Renders `registry` in the OpenMetrics format, which supports exemplars. The library renames
- * counters in place when writing this format, so it is given copies to preserve the names in the
- * text format.
+ * Renders `registry` in the OpenMetrics format, which supports exemplars. Works on copies of the
+ * metrics, because prom-client renames counters in place for this format, which would break later
+ * scrapes in the Prometheus text format.
  */
 export async function openMetricsText(registry: Registry): Promise<string> {
   const copies = new Registry<typeof OPEN_METRICS_TYPE>()

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { Metrics } from './metrics.ts'
 import { RequestMetrics } from './request-metrics.ts'
 
-test('unknown methods are counted under one label', async () => {
+test('unknown HTTP methods are counted under a single label value', async () => {
   const metrics = new Metrics()
   const requests = new RequestMetrics(metrics, 'piko_agent', ['endpoint']).scope('orders')
   for (const method of ['GET', 'PROPFIND', 'get', 'MADE-UP-BY-A-CLIENT', 'AGAIN', '']) {

@@ -13,7 +13,7 @@ export interface CountedRequest {
   readonly requestBytes: number
   /** The response body size. */
   readonly responseBytes: number
-  /** Set if the request was traced. */
+  /** The trace id, if the request was traced. */
   readonly traceId?: string | undefined
 }
 
@@ -36,21 +36,21 @@ interface StatusMetrics {
   readonly latency: Histogram
 }
 
-/** The number of in-flight requests in one scope. */
+/** A gauge of in-flight requests. */
 class InFlight {
   value = 0
 }
 
 /**
  * The five metrics for the requests that a program proxies. Names and buckets match the Go Piko's.
- * The proxy has one scope; the agent has one per endpoint.
+ * The proxy has one set of series; the agent has one set per endpoint.
  */
 export class RequestMetrics {
   private readonly families: Families
 
   /**
-   * `prefix` is `piko_proxy` or `piko_agent`. `scopeNames` are the label names that identify a
-   * scope.
+   * `prefix` is the metric name prefix, `piko_proxy` or `piko_agent`. `scopeNames` are the label
+   * names that all of the metrics have.
    */
   constructor(metrics: Metrics, prefix: string, scopeNames: readonly string[] = []) {
     const byStatus = [...scopeNames, 'status', 'method']
@@ -72,7 +72,7 @@ export class RequestMetrics {
       ),
       requestSize: metrics.histogramFamily(
         `${prefix}_request_size_bytes`,
-        'Request size, head and body.',
+        'Request size, including headers and body.',
         sizes,
       ),
       responseSize: metrics.histogramFamily(
@@ -83,17 +83,20 @@ export class RequestMetrics {
     }
   }
 
-  /** Returns the counters for the scope with these label values. */
+  /** Returns the request counters for these label values. */
   scope(...labels: readonly string[]): RequestCounters {
     return new RequestCounters(this.families, labels)
   }
 }
 
-/** Counts the requests of one scope. */
+/** Records the request metrics for one combination of label values. */
 export class RequestCounters {
   private readonly families: Families
   private readonly labels: readonly string[]
-  /** Nested by method and then status, so that a lookup allocates no key string. */
+  /**
+   * The metrics by method and then by status. The maps are nested so that a lookup allocates no key
+   * string.
+   */
   private readonly metricsByMethod = new Map<string, Map<number, StatusMetrics>>()
   private readonly inFlight: InFlight
   private readonly requestSize: Histogram
@@ -111,7 +114,10 @@ export class RequestCounters {
     this.inFlight.value += 1
   }
 
-  /** Undoes `started` for something that turned out not to be a request. */
+  /**
+   * Decrements the in-flight gauge without counting a request. Used when an exchange turns out not
+   * to be an HTTP request.
+   */
   withdrawn(): void {
     this.inFlight.value -= 1
   }

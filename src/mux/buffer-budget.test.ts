@@ -20,7 +20,7 @@ function budgeted() {
   return { budget, evicted, keep }
 }
 
-test('BufferBudget: evicts the longest-stalled stream of the client that holds the most', () => {
+test('BufferBudget: evicts the longest-stalled stream of the client with the most buffered bytes', () => {
   const { budget, evicted, keep } = budgeted()
   keep('paused', '192.0.2.1', 300)
   for (const name of ['1', '2', '3']) keep(name, `2001:db8::${name}`, 200)
@@ -30,7 +30,7 @@ test('BufferBudget: evicts the longest-stalled stream of the client that holds t
   expect([evicted, budget.heldBytes]).toEqual([['1'], 801])
 })
 
-test('BufferBudget: above half of the budget, throttles a client that holds more than a quarter', () => {
+test('BufferBudget: once half of the budget is used, throttles a client that buffers more than a quarter of it', () => {
   const { budget, keep } = budgeted()
   const crowding = () => ['a', 'b', 'c'].filter((client) => budget.isThrottled(client))
   keep('', 'a', 251)

@@ -9,7 +9,8 @@ import {
 } from '../std/receive-budget.ts'
 
 /**
- * Once usage exceeds PRESSURE_FRACTION of the budget, clients above CLIENT_FRACTION are throttled.
+ * Throttling thresholds, as fractions of the memory budget. Once total usage exceeds
+ * PRESSURE_FRACTION, any client that uses more than CLIENT_FRACTION is throttled.
  */
 const PRESSURE_FRACTION = 1 / 2
 const CLIENT_FRACTION = 1 / 4
@@ -23,8 +24,8 @@ export const THROTTLE_CACHE_MS = 100
  *     0 ─────────────── ½ ─────────────────────────────── bytesMax
  *       no limits       │ clients holding ¼ are throttled │ the largest client's streams are reset
  *
- * The budget only decides who is throttled. The proxy's edge then delays that client's next
- * requests or stops reading its uploads.
+ * This class only decides which clients are throttled. The proxy enforces the decision by delaying
+ * a client's next requests or pausing its uploads.
  */
 export class BufferBudget implements ReceiveBudget, BufferHolderSet {
   private readonly bytesMax: number
@@ -56,7 +57,10 @@ export class BufferBudget implements ReceiveBudget, BufferHolderSet {
     for (const holder of selectEvictions(this, this.bytesMax, nowMs)) holder.evict('budget')
   }
 
-  /** Accounts for a holder outside any session. Call the returned function once to release it. */
+  /**
+   * Charges buffered bytes that belong to no session to the budget. Returns a function that
+   * releases them, which must be called once.
+   */
   keep(holder: BufferHolder): () => void {
     const { heldBytes, lastProgressMs } = holder
     const set = { heldBytes, holders: () => [holder] }
@@ -76,7 +80,7 @@ export class BufferBudget implements ReceiveBudget, BufferHolderSet {
     return true
   }
 
-  /** Returns true if the client holds so many bytes that it must wait before adding more. */
+  /** Returns true if the client has buffered more than its share and must be throttled. */
   isThrottled(client: string): boolean {
     if (this.usedBytes <= this.bytesMax * PRESSURE_FRACTION) return false
     const nowMs = performance.now()

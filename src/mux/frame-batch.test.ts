@@ -65,7 +65,7 @@ test('FrameBatch: sends frames unchanged and in order, for any sizes and flushes
   )
 })
 
-test('FrameBatch: sends the small frames of one iteration as one message in a single buffer', () => {
+test('FrameBatch: sends the small frames of one event-loop iteration as one message in a single buffer', () => {
   const sink = new Sink(false)
   const batch = new FrameBatch(sink, new SlabPool())
   for (let i = 0; i < 50; i++) batch.data(0, i, Buffer.alloc(100))

@@ -9,7 +9,8 @@ import type { Transport } from './transport.ts'
 const BY_REFERENCE_BYTES = 16 * 1024
 
 /**
- * A smaller payload is appended to the previous frame if that is a data frame of the same stream.
+ * Payloads smaller than this are coalesced into the previous frame, if that is a data frame of the
+ * same stream.
  */
 const COALESCE_BYTES_MAX = 256
 
@@ -23,7 +24,7 @@ const BATCH_BYTES_MAX = 256 * 1024
  *     writes:  frame   frame    frame     frame         end of iteration
  *                │       │        │         │                   │
  *     slab:   [room│hdr pay│hdr│hdr pay│hdr─┐ ┌─│hdr pay│ … ]   ▼
- *     buffers:     └──────── run ───────────┘ │ └── run ──┘    send(buffers)
+ *     buffers:     └────── segment ─────────┘ │ └ segment ┘    send(buffers)
  *                                        payload ≥ 16 KiB
  *                                        by reference
  *
@@ -39,10 +40,13 @@ export class FrameBatch {
   private readonly transport: Transport
   private readonly slabs: SlabPool
   private slab: Buffer | undefined
-  /** Start and end offsets of the current run in the slab. Earlier runs are in `buffers`. */
+  /**
+   * Start and end offsets of the slab segment that is being written. Earlier segments are in
+   * `buffers`.
+   */
   private runStart = 0
   private runEnd = 0
-  /** Offset of the last frame if it is entirely in the slab and can be extended, otherwise -1. */
+  /** Slab offset of the last frame, used for coalescing. -1 if that frame cannot be extended. */
   private lastFrameOffset = -1
   /** Slabs that this batch has already filled. */
   private fullSlabs: Buffer[] = []
@@ -78,7 +82,7 @@ export class FrameBatch {
     if (payload.length >= BY_REFERENCE_BYTES && !this.transport.overwrites)
       this.appendByReference(payload)
     else {
-      // The payload of an RST is its reason.
+      // Never coalesce into an RST frame, whose payload is the reset reason.
       if ((typeAndFlags & Flag.rst) === 0) this.lastFrameOffset = this.runEnd - HEADER_BYTES
       this.copy(payload)
     }
@@ -140,7 +144,7 @@ export class FrameBatch {
     }
   }
 
-  /** Returns a slab with at least `byteCount` free bytes after the run. */
+  /** Returns a slab with at least `byteCount` bytes of free space. */
   private ensureCapacity(byteCount: number): Buffer {
     const { slab } = this
     if (slab !== undefined && this.runEnd + byteCount > slab.length) this.finishSlab(slab)

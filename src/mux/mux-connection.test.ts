@@ -54,7 +54,7 @@ test.each([
   expect(slabs.size).toBe(1)
 })
 
-test('MuxConnection: becomes idle when its last stream is finished after sending FIN', () => {
+test('MuxConnection: becomes idle when finish() is called on its last stream after FIN was sent', () => {
   const config = { ...DEFAULT_SESSION_CONFIG, role: 'server', acceptStreams: false } as const
   const conn = new MuxConnection(new Wire(), owner, { runtime: new MuxShared(), config })
   const stream = conn.open({ data() {}, end() {}, drain() {}, reset() {} })

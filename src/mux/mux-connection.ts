@@ -22,7 +22,9 @@ export class MuxShared {
   readonly timer = new CoarseTimer()
   readonly youngGc: YoungGenerationGc
 
-  /** The default leaves garbage collection alone, as a library should. */
+  /**
+   * By default, garbage collection is not tuned, because the SDK runs inside other applications.
+   */
   constructor(youngGc = new YoungGenerationGc()) {
     this.youngGc = youngGc
   }
@@ -34,22 +36,34 @@ export interface MuxConnectionHandler {
   accepted(stream: Stream): void
   /** Called when the peer stops accepting new streams. Open streams continue. */
   peerGoAway(): void
-  /** Called when this side resets a stream because it buffered too much or the peer timed out. */
+  /** Called when this side resets a stream because of a buffer limit or a peer timeout. */
   gaveUp?(error: YamuxError): void
-  /** Called when the peer declines a stream, before the stream's handler is notified. */
+  /**
+   * Called when the peer refuses a stream because its service is unreachable, before the stream's
+   * handler is notified.
+   */
   serviceUnreachable?(): void
-  /** Called when the peer stops responding. The session keeps its streams for `outageTimeoutMs`. */
+  /**
+   * Called when the peer becomes unresponsive. The session keeps its streams open for
+   * `outageTimeoutMs`.
+   */
   silent?(cause: YamuxError): void
-  /** Called when the peer responds again, after any GoAway it sent during the outage is handled. */
+  /**
+   * Called when an unresponsive peer recovers. Any GoAway that it sent during the outage is handled
+   * first.
+   */
   resumed?(): void
   /** Called exactly once when the tunnel closes, after all stream handlers have been notified. */
   closed(error: YamuxError): void
 }
 
-/** Above this many unsent bytes, streams queue their data until the socket drains. */
+/** Send buffer high-water mark. Above it, streams queue their data until the socket drains. */
 const CONGESTED_BYTES = 1024 * 1024
 
-/** Above this many unsent bytes, the peer is flooding or stalled, and the tunnel is closed. */
+/**
+ * Hard limit on the send buffer. Above it, the peer is considered stalled or flooding, and the
+ * tunnel is closed.
+ */
 const BUFFERED_BYTES_MAX = 16 * 1024 * 1024
 
 const CONTROL_BUFFER_KEEP_MAX = 384
@@ -59,9 +73,9 @@ const CONTROL_BUFFER_KEEP_MAX = 384
  * event-loop iteration. A full socket applies backpressure to the session, and through it to each
  * stream's source.
  *
- * An ACK, or the FIN that closes a stream, is not worth its own packet, so it is sent with the next
- * frame or after a few milliseconds. Frame order is preserved, so a reset never overtakes the ACK
- * that distinguishes it from a refusal.
+ * Like TCP's delayed ACKs, a stream's ACK and final FIN are piggybacked on the next frame, or sent
+ * after a few milliseconds. Frame order is preserved, so a reset never overtakes the ACK that
+ * distinguishes it from a refusal.
  */
 export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   readonly session: Session
@@ -73,8 +87,8 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   private readonly batch: FrameBatch
   private readonly stopTicking: () => void
   /**
-   * Pending control frames that follow the batch, stored as three numbers each. In the batch they
-   * would occupy a slab until the end of the iteration, and thousands of tunnels may answer a ping
+   * Pending control frames, stored as three numbers each and sent after the batch. They are kept
+   * out of the batch to avoid allocating a slab per tunnel when thousands of tunnels answer a ping
    * at once.
    */
   private readonly controls: number[] = []
@@ -188,15 +202,16 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
   closed(error: YamuxError): void {
     this.stopTicking()
     this.flush()
-    // Drop the final frames on a flood, since the peer could keep flooding while they are pending.
+    // If the peer is flooding, destroy the socket without flushing. The flood could continue during
+    // a graceful close.
     if (error.code === 'flood') this.transport.destroy()
     else this.transport.close()
     this.owner.closed(error)
   }
 
   /**
-   * Called once a second. A congested transport does not count as stalled if it has sent any bytes
-   * since the last call.
+   * Runs the session's timers. Called once a second. A congested transport is not considered
+   * stalled if it has sent any bytes since the last tick.
    */
   tick(nowMs: number): void {
     if (this.congested) {
@@ -247,7 +262,9 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
     this.batch.flush()
   }
 
-  /** True if the peer may be waiting for one of the pending frames. */
+  /**
+   * True if any pending frame must be sent immediately. Only ACKs and final FINs can be delayed.
+   */
   private get isUrgent(): boolean {
     const { controls, session } = this
     for (let i = 0; i < this.controlsEnd; i += 3) {
@@ -263,7 +280,7 @@ export class MuxConnection implements SessionHost, TransportHandler, Ticking {
     for (let i = 0; i < this.controlsEnd; i += 3) {
       batch.control(controls[i] as number, controls[i + 1] as number, controls[i + 2] as number)
     }
-    // Keep a small array allocated. Truncating it would free its memory on every request.
+    // Free the array only if it has grown large, to avoid reallocating it for every request.
     if (this.controlsEnd > CONTROL_BUFFER_KEEP_MAX) controls.length = 0
     this.controlsEnd = 0
     if (this.isDelayed) this.runtime.delayed.delete(this)

@@ -1,6 +1,6 @@
 import type { Stream, StreamHandler } from '../yamux/session.ts'
 
-/** Reads one direction of a stream into a string, up to a size limit. */
+/** Reads a stream's incoming bytes into a string until FIN, up to a size limit. */
 export class ShortMessage implements StreamHandler {
   private readonly stream: Stream
   private readonly bytesMax: number
@@ -9,8 +9,8 @@ export class ShortMessage implements StreamHandler {
   private isDone = false
 
   /**
-   * `done` is called once. It gets undefined if the stream was reset by the peer or for exceeding
-   * the limit.
+   * `done` is called once with the message, or with undefined if the stream was reset or the
+   * message exceeded `bytesMax`.
    */
   constructor(stream: Stream, bytesMax: number, done: (text: string | undefined) => void) {
     this.stream = stream

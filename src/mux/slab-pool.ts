@@ -1,4 +1,6 @@
-/** One slab holds the frames of many small requests. A larger batch uses several slabs. */
+/**
+ * Slab size. One slab fits the frames of many small requests; a larger batch uses several slabs.
+ */
 const SLAB_BYTES = 64 * 1024
 const FREE_SLABS_MAX = 64
 

@@ -458,7 +458,7 @@ test('spliceStreams: multi-hop connections deliver all bytes and then close', LO
   expect(Object.entries(seen).filter(([, times]) => times < 10)).toEqual([])
 })
 
-test('spliceStreams: returns all credit with the first write that the target accepts', () => {
+test('spliceStreams: returns all pending flow-control credit on the first write that the target accepts', () => {
   const [source, target] = [fakeStream(NO_HANDLER), fakeStream(NO_HANDLER)]
   spliceStreams(source, target)
   target.hasRoom = false
@@ -472,7 +472,7 @@ test('spliceStreams: returns all credit with the first write that the target acc
   expect(source.consumedBytes).toBe(123)
 })
 
-test('spliceStreams: returns credit when the target drains', () => {
+test('spliceStreams: returns flow-control credit when the target stream drains', () => {
   const [source, target] = [fakeStream(NO_HANDLER), fakeStream(NO_HANDLER)]
   spliceStreams(source, target)
   target.hasRoom = false
@@ -492,7 +492,7 @@ test('spliceStreams: lets the client finish reading after the upstream ends both
   expect(client.consumedBytes).toBe(6)
 })
 
-test('spliceStreams: finishes the upstream immediately when the client ends both directions', () => {
+test('spliceStreams: closes the upstream stream immediately when the client ends both directions', () => {
   const [client, upstream] = [fakeStream(NO_HANDLER), fakeStream(NO_HANDLER)]
   spliceStreams(client, upstream)
   client.sendEnd()

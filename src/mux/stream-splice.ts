@@ -8,8 +8,8 @@ import type { Stream, StreamHandler } from '../yamux/session.ts'
  *     a.end  ──▶ b.end
  *     a.reset ─▶ b.reset    or b.finish, if a ended both directions
  *
- * The same applies from b to a, except that if b ended both directions, a is only half-closed: its
- * client may still be reading, however slowly.
+ * The direction from `b` to `a` works the same way, with one exception: when `b` closes both
+ * directions, `a` is only half-closed, because a slow client may still be reading.
  *
  * Bytes are not parsed, and buffering is bounded only by the streams' windows. Returns both
  * streams' handlers, for callers that intercept some events.
@@ -40,7 +40,10 @@ export function endAndDiscard(stream: Stream, onClosed: () => void = () => {}): 
 class StreamPipe {
   readonly source: Stream
   readonly target: Stream
-  /** Bytes written while the target was full. The source gets credit for them when it drains. */
+  /**
+   * Bytes written while the target was applying backpressure. The source gets flow-control credit
+   * for them when the target drains.
+   */
   private uncreditedBytes = 0
 
   constructor(source: Stream, target: Stream) {
@@ -61,13 +64,13 @@ class StreamPipe {
 }
 
 /**
- * Handles one stream's events: forwards its data, and on `drain` returns credit to the other
- * stream.
+ * Handles the events of one spliced stream. Forwards its data, and returns flow-control credit to
+ * the other stream on `drain`.
  */
 class SpliceEnd implements StreamHandler {
   private readonly outbound: StreamPipe
   private readonly inbound: StreamPipe
-  /** Called when the stream has ended both directions. */
+  /** Called when the peer has cleanly closed both directions of the stream. */
   private readonly onEnded: () => void
 
   constructor(outbound: StreamPipe, inbound: StreamPipe, onEnded: () => void) {

@@ -35,15 +35,15 @@ export interface Transport {
 
 export interface TransportHandler {
   /**
-   * Delivers the peer's next bytes, split at any boundary. The receiver may keep the chunk, which
-   * is never modified.
+   * Delivers the next chunk from the peer. Chunk boundaries are arbitrary. The receiver may keep
+   * the chunk, which is never modified.
    */
   bytes(chunk: Uint8Array): void
   /** Called, in order with `bytes`, when an empty message arrives. Tunnels ignore it. */
   emptyMessage?(): void
   /** Called when `bufferedBytes` returns to 0. */
   drained(): void
-  /** The final callback, called exactly once. No `cause` means that the peer closed cleanly. */
+  /** The final callback, called exactly once. `cause` is undefined if the peer closed cleanly. */
   transportClosed(cause: Error | undefined): void
 }
 

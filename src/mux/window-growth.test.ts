@@ -56,8 +56,8 @@ test('ReceiveWindow: shrinks when its reader becomes slow', () => {
 
 test.each([
   ['the largest window', { windowBytesMax: MIB }, 8 * MIB],
-  ['a share of the session’s limit', { heldBytesMax: 16 * MIB }, 6 * MIB],
-  ['a share of the budget', { budget: new BufferBudget(16 * MIB) }, 6 * MIB],
+  ['a fraction of the session’s limit', { heldBytesMax: 16 * MIB }, 6 * MIB],
+  ['a fraction of the budget', { budget: new BufferBudget(16 * MIB) }, 6 * MIB],
 ])('ReceiveWindow: stalled readers buffer no more than %s', (_, config, bytesMax) => {
   const { link, reader } = downloads(config)
   for (let i = 0; i < 8; i++) link.agent.pour()
@@ -69,7 +69,7 @@ test.each([
   expect(reader.heldBytes).toBeLessThanOrEqual(bytesMax)
 })
 
-test('ReceiveWindow: a closed stream returns its window growth to the budget', () => {
+test('ReceiveWindow: closing a stream releases its window growth back to the shared memory budget', () => {
   const budget = new BufferBudget(64 * MIB)
   const { link, reader } = downloads({ budget })
   link.agent.pour()

@@ -42,13 +42,14 @@ export function endpointIdField(help: string) {
   return text({
     required: true,
     help,
-    allowed: 'up to 255 bytes without control characters (such as a CR from a Windows line ending)',
+    allowed: 'up to 255 bytes, with no control characters (such as a CR from a Windows line ending)',
     check: (id) => endpointIdError(id, ''),
   })
 }
 
 /**
- * Reports the endpoint IDs in the list setting `at` that are too long once the tenant ID is added.
+ * Validates the endpoint IDs in a list setting, whose path is `at`. Yields an error for each ID
+ * that is too long when combined with the tenant ID.
  */
 export function* validateEndpointIdLengths(
   at: string,

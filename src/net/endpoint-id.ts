@@ -1,4 +1,7 @@
-/** Forbidden in endpoint IDs: route keys use one as a separator, and they would garble logs. */
+/**
+ * Control characters are forbidden in endpoint IDs. They would garble logs, and route keys use a
+ * control character as the separator.
+ */
 const CONTROL_CHARACTERS = /\p{Cc}/u
 
 /**

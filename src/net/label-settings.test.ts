@@ -18,10 +18,10 @@ test('labelList: parses name=value pairs', () => {
 })
 
 test('labelList: rejects labels that nodes would not accept', () => {
-  expect(() => labels('--labels', 'canary')).toThrow('labels is not a label')
-  expect(() => labels('--labels', 'Version=1')).toThrow('labels is not a label')
-  expect(() => labels('--labels', `a=${'x'.repeat(65)}`)).toThrow('labels is not a label')
-  expect(() => labels('--labels', 'a=1,b=2,a=3')).toThrow('labels have a twice')
+  expect(() => labels('--labels', 'canary')).toThrow('labels is not a valid label')
+  expect(() => labels('--labels', 'Version=1')).toThrow('labels is not a valid label')
+  expect(() => labels('--labels', `a=${'x'.repeat(65)}`)).toThrow('labels is not a valid label')
+  expect(() => labels('--labels', 'a=1,b=2,a=3')).toThrow('duplicate label a')
   const many = Array.from({ length: 17 }, (_, i) => `l${i}=x`).join(',')
   expect(() => labels('--labels', many)).toThrow('at most 16')
 })

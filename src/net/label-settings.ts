@@ -19,8 +19,8 @@ interface LabelListOptions {
 const LABEL: FieldKind<Label> = {
   type: 'label',
   allowed:
-    'name=value; names have up to 32 lower-case letters, digits and _.-, ' +
-    `values up to ${LABEL_CHARACTERS_MAX} characters`,
+    'name=value; the name has up to 32 lowercase letters, digits and _.-, and the value up ' +
+      `to ${LABEL_CHARACTERS_MAX} characters`,
   empty: ['', ''],
   json: { type: 'string', pattern: `${LABEL_KEY.source.slice(0, -1)}=` },
   parse(text, name) {
@@ -33,7 +33,10 @@ const LABEL: FieldKind<Label> = {
   format: ([name, value]) => (name === '' ? '' : `${name}=${value}`),
 }
 
-/** A setting that holds a list of labels: either a listener's own, or a selector for listeners. */
+/**
+ * Defines a setting that holds a list of labels, used either to label a listener or as a label
+ * selector.
+ */
 export function labelList(options: LabelListOptions): List<Label> {
   const { help, required = false, ifEmpty = 'harmless' } = options
   return list({

@@ -17,7 +17,10 @@ export const NO_AFFINITY: AffinityMode = { kind: 'none', name: '' }
 
 export const AFFINITY_MODES = 'none, client, header:<name>, cookie:<name>, mcp'
 
-/** Header and cookie names are tokens (RFC 9110 §5.6.2, RFC 6265 §4.1.1). */
+/**
+ * Matches the modes that take a name. Header and cookie names are HTTP tokens (RFC 9110 §5.6.2, RFC
+ * 6265 §4.1.1).
+ */
 const NAMED_MODE = /^(header|cookie):([\w!#$%&'*+.^`|~-]{1,64})$/
 
 /** Returns undefined if `text` is not a valid affinity mode. */

@@ -51,7 +51,7 @@ test('serializeAgent: round-trips through parseAgent', () => {
   expect(parseAgent(FIELD)).toEqual(AGENT)
 })
 
-test('serializeAgent: preserves the ID and features whatever the name is', () => {
+test('serializeAgent: preserves the agent ID and features for any agent name', () => {
   fc.assert(
     fc.property(agents, (agent) => {
       const field = serializeAgent(agent)['x-piko-agent'] as string
@@ -70,7 +70,8 @@ test.each([
   [16, '東'],
   [16, '"'],
 ])(
-  'serializeAgent: round-trips %i labels of 64 × %s, and a 0.2.0 node still reads the rest',
+  'serializeAgent: round-trips %i labels of 64 × %s, and a 0.2.0 node can still parse the ' +
+    'non-label fields',
   (count, sign) => {
     const names = Array.from({ length: count }, (_, i) => `label-${i}`.padEnd(32, '.'))
     const agent = { ...AGENT, labels: new Map(names.map((name) => [name, sign.repeat(64)])) }
@@ -93,7 +94,7 @@ test('parseAgent: an empty header is valid and announces nothing', () => {
   expect(parseAgent('')).toEqual(UNANNOUNCED)
 })
 
-test('parseAgent: accepts members and features from later versions', () => {
+test('parseAgent: accepts unknown fields and features from newer versions', () => {
   expect(parseAgent(`${FIELD}, colour=blue;shade=3, list=(1 2)`)).toEqual(AGENT)
   const later = FIELD.replace('(moves-first)', '(moves-first flies)')
   expect(parseAgent(later)).toMatchObject({ features: new Set(['moves-first', 'flies']) })

@@ -15,7 +15,10 @@ import type { BareItem, Member } from './structured-dictionary.ts'
 /** Maximum length of `x-piko-agent`. The header is ASCII, so this is also its size in bytes. */
 export const AGENT_HEADER_CHARACTERS_MAX = 1024
 
-/** Enough for the maximum number of labels, where one character may take nine when encoded. */
+/**
+ * Maximum length of `x-piko-labels`. It fits the maximum number of labels even if percent-encoding
+ * expands every character to nine.
+ */
 const LABELS_HEADER_CHARACTERS_MAX = 10_000
 
 export const LABELS_MAX = 16
@@ -52,7 +55,7 @@ export interface AgentAnnouncement extends ListenerBalancing {
   readonly labels: ReadonlyMap<string, string>
   /** The session affinity that the listener requests (affinity-mode.ts). */
   readonly affinity: AffinityMode
-  /** The listener's timeout for its service's response, if announced. */
+  /** The listener's response timeout, if announced. */
   readonly timeoutMs?: number | undefined
 }
 
@@ -69,8 +72,8 @@ export const UNANNOUNCED: AgentAnnouncement = {
 }
 
 /**
- * Serializes an announcement as handshake headers. Labels that do not fit move to a separate
- * header, which 0.2.0 nodes ignore. A name that does not fit is omitted.
+ * Serializes an announcement as handshake headers. If `x-piko-agent` would be too long, the labels
+ * move to `x-piko-labels`, which 0.2.0 nodes ignore. If it is still too long, the name is omitted.
  */
 export function serializeAgent(agent: AgentAnnouncement): Readonly<Record<string, string>> {
   const full = formatAgentHeader(agent)
@@ -154,7 +157,10 @@ function printableWithin(charactersMax: number): (text: string) => boolean {
   return (text) => text.length <= charactersMax && text.search(CONTROL_CHARACTERS) === -1
 }
 
-/** Returns '' if the member is missing, and undefined if it is malformed. */
+/**
+ * Reads a string member of the dictionary. Returns '' if it is missing, and undefined if it is
+ * malformed.
+ */
 function readString(
   member: Member | undefined,
   isValid: (text: string) => boolean,

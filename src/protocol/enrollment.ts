@@ -18,7 +18,10 @@ export const ENROLLMENT_BYTES_MAX = 16_384
 export interface EnrollmentProof {
   readonly challenge: string
   readonly name: string
-  /** Distinguishes machines that run at the same time, so that nodes can detect cloned agents. */
+  /**
+   * A machine identifier, which lets nodes detect cloned agents that run concurrently on different
+   * machines.
+   */
   readonly machine?: string | undefined
 }
 
@@ -28,20 +31,25 @@ export function buildSignedMessage({ challenge, name, machine = '' }: Enrollment
 }
 
 /**
- * The 409 error for a key pair already enrolled under another name. Agents parse the name from it.
+ * Formats the 409 error for a key pair that is already enrolled under another name. Agents parse
+ * the name from this message.
  */
 export function formatEnrolledAs(name: string): string {
   return `this key pair is enrolled as ${name}`
 }
 
-/** Extracts the name from a message that contains `formatEnrolledAs`'s output, if it does. */
+/**
+ * Extracts the agent name from an error built by `formatEnrolledAs`. Returns undefined for any
+ * other message.
+ */
 export function parseEnrolledAs(message: string): string | undefined {
   const name = /\bthis key pair is enrolled as ([a-z\d-]+)/.exec(message)?.[1]
   return name !== undefined && isAgentName(name) ? name : undefined
 }
 
 /**
- * Prefixes of two 403 errors. They are stable across releases, because `piko doctor` matches them.
+ * Prefixes of the 403 errors for pending and removed agents. They must not change, because
+ * `piko doctor` matches on them.
  */
 export const PENDING_APPROVAL_MESSAGE = 'the agent waits for the approval of an operator'
 export const AGENT_REMOVED_MESSAGE = 'an operator has removed the agent'
@@ -49,7 +57,10 @@ export const AGENT_REMOVED_MESSAGE = 'an operator has removed the agent'
 export const AGENT_NAME_RULE =
   'up to 63 lower-case letters, digits and single hyphens, with no hyphen at either end'
 
-/** An agent name is a DNS label without `--`, so it can never match another agent's `{name}--*`. */
+/**
+ * Returns true if `name` is a DNS label without `--`. Excluding `--` prevents a name from matching
+ * another agent's `{name}--*` endpoint pattern.
+ */
 export function isAgentName(name: string): boolean {
   return name.length <= 63 && /^[a-z\d]+(?:-[a-z\d]+)*$/.test(name)
 }

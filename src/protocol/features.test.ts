@@ -19,6 +19,6 @@ test.each([undefined, ['avoid-node'], '"avoid-node"', `avoid-node, x="${'x'.repe
   },
 )
 
-test('parseNodeFeatures: accepts features from later versions that have parameters', () => {
+test('parseNodeFeatures: accepts parameterized features from newer versions', () => {
   expect([...parseNodeFeatures('avoid-node, flies;height=3')]).toEqual(['avoid-node', 'flies'])
 })

@@ -7,9 +7,9 @@
 /** Features of agents and SDK listeners, announced in `x-piko-agent`. */
 export const AGENT_FEATURES = {
   'moves-first':
-    'When a node sends GoAway 0, opens a new tunnel before closing the old one, and keeps ' +
-    'serving requests on the old one meanwhile. Builds without `x-piko-agent` announce this ' +
-    'in `x-piko-client`.',
+    'Make-before-break: when a node sends GoAway 0, the listener opens a new tunnel before ' +
+      'closing the old one, and keeps serving requests on the old one meanwhile. Builds ' +
+      'without `x-piko-agent` announce this in `x-piko-client`.',
   'outlasts-outages':
     "Keeps a tunnel's streams open while its node is unresponsive. Sends GoAway 0 on that " +
     'tunnel, refuses new streams on it and opens another tunnel.',
@@ -58,9 +58,9 @@ export const AGENT_FEATURES = {
     'which implies nothing about other targets, and resets it with reason 3 (forbidden) if ' +
     'the target is not allowed.',
   'network-services':
-    'With `dials-targets`, reads the stream headers in network-header.ts. Forwards network ' +
-    'service requests to their targets like a listener with `connection-id`, and answers ' +
-    'status queries about its allowlist and those targets.',
+    'Extends `dials-targets` with the stream headers in network-header.ts. Forwards network ' +
+      'service requests to their targets like a listener with `connection-id`, and answers ' +
+      'status queries about its allowlist and those targets.',
 } as const satisfies Readonly<Record<string, string>>
 
 /** Features of nodes, announced to agents in `x-piko-features` and to other nodes by gossip. */
@@ -96,12 +96,12 @@ export const NODE_FEATURES = {
     'Accepts relayed requests whose kind has flag 128 set. They are encoded for a listener ' +
     'with `late-trailers`, and the node converts them to plain HTTP/1.1 for other listeners.',
   targets:
-    'Starts every stream to a listener with `dials-targets` with a target header, and sends ' +
-    'it no other streams. Accepts relayed connections that start with this header (preamble ' +
-    'kind 7).',
+    'Sends a target header at the start of every stream to a `dials-targets` listener, and ' +
+      'never sends that listener other streams. Accepts relayed connections that start with a ' +
+      'target header (preamble kind 7).',
   services:
-    'Serves network services that use `https` or a `host`, and handles the ' +
-    '`service-findings` RPC.',
+    'Supports network services with the `https` protocol or a `host` setting, and handles ' +
+      'the `service-findings` RPC.',
   'node-calls':
     'Handles RPCs from other nodes: preamble kind 6, then a JSON value of at most 4 MiB in ' +
     'each direction.',

@@ -9,10 +9,15 @@
  * send nor see them.
  */
 
-/** In a request or response: a trailer section, possibly empty, follows the body. */
+/**
+ * Connection option in a request or response: a trailer section, possibly empty, follows the body.
+ */
 export const HAS_TRAILERS = 'x-piko-trailers'
 
-/** In a request: the response may use HAS_TRAILERS. */
+/**
+ * Connection option in a request: the client accepts trailers after a response with a
+ * Content-Length.
+ */
 const TAKES_TRAILERS = 'x-piko-takes-trailers'
 
 const BOTH_OPTIONS = `${TAKES_TRAILERS}, ${HAS_TRAILERS}`
@@ -20,7 +25,10 @@ const TAKES_LINE = `Connection: ${TAKES_TRAILERS}\r\n`
 const HAS_AND_TAKES_LINE = `Connection: ${BOTH_OPTIONS}\r\n`
 const OPTIONS_LINE = new RegExp(`^(?:${TAKES_LINE}|${HAS_AND_TAKES_LINE})`, 'm')
 
-/** Adds the markers to an HTTP/2 client's request head, for an upstream with `late-trailers`. */
+/**
+ * Adds the late-trailer Connection options to an HTTP/2 client's request head. The upstream must
+ * support the `late-trailers` feature.
+ */
 export function withLateTrailers(head: string, hasTrailers: boolean): string {
   const lineEnd = head.indexOf('\r\n') + 2
   return (
@@ -41,8 +49,9 @@ export function takeLateTrailers(headers: string[]): 'none' | 'takes' | 'has-and
 }
 
 /**
- * Reverses `withLateTrailers` on a head, with or without its request line. `bodyBytes` is infinite
- * unless a trailer section follows the body.
+ * Removes the Connection header that `withLateTrailers` added. `head` may omit the request line.
+ * The returned `bodyBytes` is the Content-Length if a trailer section follows the body, and
+ * Infinity otherwise.
  */
 export function withoutLateTrailers(head: string): { head: string; bodyBytes: number } {
   const [line] = OPTIONS_LINE.exec(head) ?? []

@@ -1,10 +1,14 @@
 /** A listener's load-balancing weight and failover priority within its endpoint. */
 export interface ListenerBalancing {
   /**
-   * Relative weight, 0 to 100. With 0, the listener gets requests only if no other is reachable.
+   * Relative weight, 0 to 100. A listener with weight 0 gets requests only if no other listener is
+   * reachable.
    */
   readonly weight: number
-  /** 1 to 100. A listener gets requests only while none with a lower number is available. */
+  /**
+   * Failover priority, 1 to 100. A listener gets requests only while no listener with a lower
+   * number is available.
+   */
   readonly priority: number
 }
 

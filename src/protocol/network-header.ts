@@ -4,7 +4,7 @@ import { parseTarget } from './target.ts'
 
 /** A network service's definition, which a node sends to the network's agent. */
 export interface ServiceDefinition {
-  /** Unique per service and per revision of it. Pooled connections belong to one key. */
+  /** Identifies one revision of one service. Each key has its own connection pool. */
   readonly key: string
   /** The service's endpoint ID, for the agent's log. */
   readonly id: string
@@ -12,7 +12,7 @@ export interface ServiceDefinition {
   readonly target: string
   /** `tcp`, `http` or `https`. */
   readonly protocol: string
-  /** `preserve`, `rewrite`, or the Host header to send to the target. */
+  /** The Host header mode: `preserve`, `rewrite`, or a literal value to send to the target. */
   readonly host: string
   readonly serverName?: string | undefined
   /** Trusted root CAs, in PEM format. */
@@ -20,7 +20,10 @@ export interface ServiceDefinition {
   readonly insecureSkipVerify?: boolean | undefined
 }
 
-/** A node's status query to a network's agent, for its allowlist and its services' reachability. */
+/**
+ * A node's status query to a network's agent. It asks for the allowlist and for each service's
+ * reachability.
+ */
 export interface NetworkQuery {
   readonly wantsList: boolean
   readonly services: readonly ServiceDefinition[]
@@ -57,11 +60,11 @@ export type NetworkHeader =
   | { readonly kind: 'question' }
 
 export const DEFINITION_RENEW_MS = 60_000
-/** How long the agent caches a definition that no stream refers to. */
+/** How long the agent caches an unused service definition. */
 export const DEFINITION_TTL_MS = 10 * DEFINITION_RENEW_MS
 
 export const ROOT_CAS_CHARACTERS_MAX = 16_384
-/** Leaves room for JSON escapes. */
+/** Maximum length of a header line: twice the root CA limit, to leave room for JSON escapes. */
 const LINE_BYTES_MAX = 2 * ROOT_CAS_CHARACTERS_MAX
 export const QUERY_SERVICES_MAX = 50
 export const QUERY_BYTES_MAX = (QUERY_SERVICES_MAX + 1) * LINE_BYTES_MAX

@@ -2,7 +2,7 @@ import { NO_FEATURES, LOCAL_NODE_FEATURES } from './features.ts'
 import type { Features, NodeFeature } from './features.ts'
 import { parseDictionary } from './structured-dictionary.ts'
 
-/** Longer headers are ignored. */
+/** Maximum length of `x-piko-features`. Longer headers are ignored. */
 const HEADER_CHARACTERS_MAX = 1024
 
 export const NODE_FEATURES_VALUE = LOCAL_NODE_FEATURES.join(', ')

@@ -31,8 +31,8 @@ export const TARGET_HEADER = 'x-piko-target'
 // Node → client, in a response from the proxy port.
 
 /**
- * Set to `proxy` when the proxy port rejects a TCP connection, or rejects the token of a request
- * meant for another port. Tells Piko's programs which port rejected them.
+ * Identifies the rejecting port to Piko's own clients. Set to `proxy` when the proxy port rejects a
+ * TCP connection, or rejects the token of a request meant for another port.
  */
 export const PORT_HEADER = 'x-piko-port'
 
@@ -49,8 +49,8 @@ export const AGENT_HEADER = 'x-piko-agent'
 /** Carries the `labels` member when it does not fit in AGENT_HEADER. */
 export const LABELS_HEADER = 'x-piko-labels'
 /**
- * `js` means that the listener opens a new tunnel before closing the old one. For nodes that do not
- * read AGENT_HEADER.
+ * Legacy capability header, for nodes that do not read AGENT_HEADER. The value `js` means that the
+ * listener supports make-before-break: it opens a new tunnel before closing the old one.
  */
 export const CLIENT_HEADER = 'x-piko-client'
 /**
@@ -60,14 +60,20 @@ export const CLIENT_HEADER = 'x-piko-client'
 export const HOSTS_HEADER = 'x-piko-hosts'
 /** Percent-encoded IDs of nodes that the listener wants to avoid. A listed node responds 503. */
 export const AVOID_HEADER = 'x-piko-avoid'
-/** Asks the node to request a reconnect once the cluster has this many nodes. Defaults to 2. */
+/**
+ * A cluster size. The node asks the listener to reconnect once the cluster has this many nodes, so
+ * that the listener can spread its tunnels. Defaults to 2.
+ */
 export const WANTS_NODES_HEADER = 'x-piko-wants-nodes'
 /**
- * Marks a deliberate extra tunnel to the same node, and gives the number that the listener already
- * holds. A least-connections load balancer keeps picking that node until it has more connections.
+ * The number of tunnels that the listener already has to the node, sent when it deliberately opens
+ * another. Extra tunnels make a least-connections load balancer pick a different node next time.
  */
 export const HOLDS_HEADER = 'x-piko-holds'
-/** `1` if the tunnel replaces one that a node asked the listener to leave. No event is emitted. */
+/**
+ * `1` if this tunnel replaces one whose node asked the listener to reconnect elsewhere. No event is
+ * emitted for the replacement.
+ */
 export const MOVES_HEADER = 'x-piko-moves'
 /**
  * `1` marks a `piko doctor` connectivity test. The node answers pings briefly and registers no
@@ -81,7 +87,10 @@ export const PROBE_HEADER = 'x-piko-probe'
 export const NODE_HEADER = 'x-piko-node'
 /** The number of live nodes in the cluster. */
 export const CLUSTER_HEADER = 'x-piko-cluster'
-/** In a 503 that turns the listener away: how many other live nodes could accept its tunnel. */
+/**
+ * Sent with a 503 rejection: the number of other live nodes that could accept the listener's
+ * tunnel.
+ */
 export const OTHER_NODES_HEADER = 'x-piko-other-nodes'
 /**
  * The node's features, encoded as dictionary keys so that a feature can gain parameters later. Sent
@@ -111,7 +120,8 @@ export const RENEW_IN_HEADER = 'x-piko-renew-in'
  */
 export const CONNECTION_ID_HEADER = 'x-piko-connection-id'
 /**
- * With CONNECTION_ID_HEADER, marks the head as a notice that the client's connection has closed.
+ * Marks a request head as a notification that the client connection in CONNECTION_ID_HEADER has
+ * closed.
  */
 export const CONNECTION_OVER_HEADER = 'x-piko-connection-over'
 /**

@@ -6,7 +6,7 @@ test('a service failure round-trips through its header', () => {
   expect(parseFailure(serializeFailure(failure))).toEqual(failure)
 })
 
-test('a reason is sanitized so that it cannot break out of its header', () => {
+test('a failure reason is sanitized to prevent header injection', () => {
   const written = serializeFailure({
     cause: 'service_failed',
     reason: `a\r\nSet-Cookie: é${'x'.repeat(999)}`,

@@ -62,18 +62,18 @@ test.each([
 })
 
 test.each([
-  ['a string without an end', '"a'],
-  ['an escape of another character', '"\\n"'],
-  ['a character beyond ASCII', '"ü"'],
+  ['an unterminated string', '"a'],
+  ['an invalid escape', '"\\n"'],
+  ['a non-ASCII character', '"ü"'],
   ['a display string that is not UTF-8', '%"%ff"'],
-  ['hexadecimal in capitals', '%"%C3%BC"'],
+  ['uppercase hexadecimal', '%"%C3%BC"'],
   ['an integer of sixteen digits', '1234567890123456'],
   ['a fraction', '1.5'],
   ['a byte sequence', ':AAAA:'],
-  ['another boolean', '?2'],
-  ['a list without an end', '(a'],
-  ['items without a space between', '("a""b")'],
-  ['a list in a list', '((a))'],
+  ['an invalid boolean', '?2'],
+  ['an unterminated list', '(a'],
+  ['items without a separating space', '("a""b")'],
+  ['a nested list', '((a))'],
   ['text after a value', '"a" b'],
   ['a parameter without a name', '"a";'],
 ])('parseDictionary: rejects %s', (_what, text) => {

@@ -17,7 +17,7 @@ export interface Member {
 
 export type BareItem = string | Token | number | boolean
 
-/** An unquoted word, which is distinct from a string with the same characters. */
+/** A Structured Field token: an unquoted word, distinct from a string with the same characters. */
 export class Token {
   readonly text: string
 
@@ -38,7 +38,7 @@ export function parseDictionary(text: string): Dictionary | undefined {
   return new DictionaryParser(text).parse()
 }
 
-/** Aborts the parse from any depth. Never escapes this file. */
+/** Thrown to unwind the recursive parser on a syntax error. Always caught within this file. */
 class MalformedError extends Error {}
 
 class DictionaryParser {

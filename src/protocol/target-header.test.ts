@@ -14,7 +14,7 @@ test('target header: is decoded once complete, leaving the bytes that follow it'
   expect(read).toEqual({ kind: 'header', header, byteLength: bytes.length })
 })
 
-test('target header: no caller string can alter the target or end the line, even with the longest name', () => {
+test('target header: the caller name cannot alter the target or inject a line break, even with the longest hostname', () => {
   const target = { host: `${'a.'.repeat(126)}a`, port: 65_535 }
   fc.assert(
     fc.property(fc.string(), fc.nat(200), (text, times) => {

@@ -10,7 +10,9 @@ export interface TargetHeader {
   readonly caller: string
 }
 
-/** Enough for the longest target (259 bytes) and the longest caller (1024 bytes). */
+/**
+ * Maximum header size. It fits the longest target (259 bytes) and the longest caller (1024 bytes).
+ */
 export const TARGET_HEADER_BYTES_MAX = 1_300
 
 const LINE_FEED = 10

@@ -6,7 +6,8 @@ import { parseIp, formatIp } from '../std/ip-address.ts'
 export const TARGET_FORMS = 'host:port, such as 10.0.0.7:5432, [fd00::7]:5432 or db.corp:5432'
 
 /**
- * Resolvers treat a name that ends in a number as an IP address: `0x7f.1`, `017700000001`, `10.1`.
+ * Matches host names that end in a number, which resolvers treat as IP addresses: `0x7f.1`,
+ * `017700000001`, `10.1`.
  */
 const ENDS_IN_NUMBER = /(?:^|\.)(?:\d+|0x[0-9a-f]*)$/
 

@@ -7,8 +7,9 @@
  *                {}                                  the same, and the token never expires
  *                {"error":"expired token"}           no more renewals on this tunnel
  *
- * An empty stream changes nothing and only asks for the remaining time, because the two machines'
- * clocks drift apart. A listener opens one renewal stream at a time, with a pause between them.
+ * An empty stream only queries the time until the next renewal, which corrects for clock drift
+ * between the two machines. A listener opens one renewal stream at a time, with a pause between
+ * them.
  */
 export type RenewalAnswer =
   /** `renewInMs` is infinite if the token never needs renewal. */

@@ -11,7 +11,7 @@ interface Reader<T> {
   readonly reject: (reason: PikoError) => void
 }
 
-/** Matches a typical operating system's listen backlog. */
+/** Maximum number of queued connections. Matches a typical operating system's listen backlog. */
 const BACKLOG_MAX = 1_024
 
 /**
@@ -31,7 +31,10 @@ export class AcceptQueue<T extends Destroyable> {
     return this.backlog.length
   }
 
-  /** True while a loop is iterating over the queue. That loop will see the close reason. */
+  /**
+   * True while a `for await` loop is consuming the queue. If the queue closes with an error, that
+   * loop throws it.
+   */
   get isIterated(): boolean {
     return this.iteratorCount > 0
   }
@@ -68,8 +71,8 @@ export class AcceptQueue<T extends Destroyable> {
   }
 
   /**
-   * Returns an iterator. Each `next()` first calls `getError`, and throws its result if there is
-   * one.
+   * Returns an async iterator over the queue. Each `next()` throws the error from `getError`, if
+   * there is one.
    */
   iterate(getError: () => PikoError | undefined): AsyncIterator<T, undefined> {
     this.iteratorCount += 1

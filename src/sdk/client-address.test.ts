@@ -9,7 +9,7 @@ function read(...pieces: string[]): ClientAddressReader {
   return reader
 }
 
-test('ClientAddressReader: finds the last address however the head is split into chunks', () => {
+test('ClientAddressReader: finds the last client address in the request head, however it is split into chunks', () => {
   for (let cut = 0; cut <= HEAD.length; cut += 1) {
     expect(read(HEAD.slice(0, cut), HEAD.slice(cut)).address).toBe('203.0.113.9')
   }
@@ -21,7 +21,7 @@ test('ClientAddressReader: ignores the body and later bytes', () => {
   expect(read('GET / HTTP/1.1\r\nHost: a\r\n\r\n', body).address).toBeUndefined()
 })
 
-test('ClientAddressReader: gives up on a head that never ends', () => {
+test('ClientAddressReader: stops reading a request head that never ends', () => {
   const reader = read('x'.repeat(64 * 1024))
   expect([reader.isDone, reader.address]).toEqual([true, undefined])
 })

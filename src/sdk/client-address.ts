@@ -1,5 +1,5 @@
 const HEAD_END = '\r\n\r\n'
-/** Nodes accept larger request heads only if configured to. */
+/** Maximum size of a request head to scan. Matches the nodes' default limit. */
 const HEAD_BYTES_MAX = 64 * 1024
 
 /**
@@ -8,7 +8,7 @@ const HEAD_BYTES_MAX = 64 * 1024
  */
 export class ClientAddressReader {
   private head = ''
-  /** True once the head has ended. Further bytes are ignored. */
+  /** True once the whole request head has been read. Later bytes are ignored. */
   isDone = false
   address: string | undefined
 

@@ -36,7 +36,8 @@ export class Connection extends StreamDuplex {
     this.endpoint = options.endpoint
     this.id = options.id
     this.remoteAddress = options.tunnelPeer
-    // Any bytes that arrive before the confirmation are a request head written by the node.
+    // A TCP client's bytes arrive only after `confirm`, so earlier bytes must be an HTTP request
+    // head written by the node.
     if (options.awaitsConfirmation) this.addressReader = new ClientAddressReader()
     setImmediate(() => {
       if (stream.receivedBytes === 0) this.addressReader = undefined

@@ -48,6 +48,6 @@ export async function dialStream(
 export function parseTargetOption(option: string | undefined): HostPort | undefined {
   if (option === undefined) return undefined
   const target = parseTarget(option)
-  if (target === undefined) throw new PikoError('invalid-option', `target: use ${TARGET_FORMS}`)
+  if (target === undefined) throw new PikoError('invalid-option', `target: must be ${TARGET_FORMS}`)
   return target
 }

@@ -61,7 +61,10 @@ export class DialledConnection extends StreamDuplex {
     super(stream, { allowHalfOpen })
   }
 
-  /** Emits 'connect', which database clients wait for. The connection is already open. */
+  /**
+   * Emits 'connect', for compatibility with database clients that wait for this event. Does nothing
+   * else, because the connection is already open.
+   */
   connect(): this {
     process.nextTick(() => this.emit('connect'))
     return this

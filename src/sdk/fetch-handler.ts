@@ -90,8 +90,8 @@ async function respond(handler: FetchHandler, request: Request, exchange: Exchan
 }
 
 /**
- * Builds the handler's metadata. The `node:http` objects are non-enumerable, so that it can be
- * serialized as JSON.
+ * Builds the request metadata passed to a fetch handler. The `node:http` objects are
+ * non-enumerable, so that the metadata can be serialized as JSON.
  */
 function buildHandlerFacts({ incoming, outgoing }: Exchange): HandlerFacts {
   return Object.defineProperties(describeRequest(incoming) as HandlerFacts, {
@@ -137,7 +137,10 @@ async function sendBody(
   outgoing.end()
 }
 
-/** Returns undefined if `fetch` cannot represent the request, such as TRACE or an invalid Host. */
+/**
+ * Converts a `node:http` request to a fetch Request. Returns undefined if that is not possible, for
+ * example for TRACE or an invalid Host header.
+ */
 function tryToRequest(incoming: IncomingMessage, signal: AbortSignal): Request | undefined {
   try {
     return toRequest(incoming, signal)
@@ -163,7 +166,10 @@ function toRequest(incoming: IncomingMessage, signal: AbortSignal): Request {
   return new Request(new URL(url.startsWith('/') ? `${origin}${url}` : url, origin), init)
 }
 
-/** The content codings that `fetch` decodes. If any other coding is listed, it decodes none. */
+/**
+ * The content encodings that `fetch` decompresses. If Content-Encoding lists any other encoding,
+ * `fetch` leaves the body as is.
+ */
 const DECODED_BY_FETCH = new Set(['gzip', 'x-gzip', 'deflate', 'br'])
 // undici 7 and later decode zstd if Node's zlib supports it.
 if (Number.parseInt(process.versions['undici'] ?? '', 10) >= 7 && 'createZstdDecompress' in zlib) {

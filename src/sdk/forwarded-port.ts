@@ -27,7 +27,8 @@ export interface ForwardedPortOptions {
   readonly address: HostPort
   readonly plan: DialPlan
   /**
-   * Makes the port a proxy, where each client picks its target. Resolves to undefined on rejection.
+   * Reads a client's proxy request. If set, the port acts as a proxy and each client chooses its
+   * target. Resolves to undefined if the request is rejected.
    */
   readonly readRequest?: ((socket: Socket) => Promise<ProxyRequest | undefined>) | undefined
   /** Returns log fields that tell the operator how to fix a rejected dial. */

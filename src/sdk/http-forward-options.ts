@@ -26,9 +26,9 @@ export interface HeaderOptions {
 /** Options for `forward` that apply to an HTTP/1.1 service. */
 export interface HttpForwardOptions {
   /**
-   * The Host header sent to the service. `preserve`, the default, keeps the client's. `rewrite`
-   * uses the service's address, and maps redirects to that address back. Any other value is sent as
-   * is.
+   * The Host header sent to the service. `preserve`, the default, keeps the client's Host header.
+   * `rewrite` uses the service's address, and rewrites redirects to that address so that they point
+   * to the client's host. Any other value is sent as is.
    */
   readonly hostHeader?: string | undefined
   /** Rewrites the headers of requests to the service. */
@@ -52,7 +52,7 @@ export function withHttpOptions(
 ): ForwardedService {
   const { hostHeader = 'preserve', health } = options
   if (typeof hostHeader !== 'string' || !isHostHeader(hostHeader)) {
-    throwInvalidOption('hostHeader', 'must be preserve, rewrite or a host')
+    throwInvalidOption('hostHeader', 'must be "preserve", "rewrite" or a host name')
   }
   if (health !== undefined && !isHealthPath(health.path)) {
     throwInvalidOption('health.path', 'must be a path such as /healthz')
@@ -81,7 +81,7 @@ export function withHttpOptions(
 function parseHeaderOptions(option: string, headers: HeaderOptions = {}): HeaderChanges {
   const { remove = [] } = headers
   const isList: boolean = Array.isArray(remove)
-  if (!isList) throwInvalidOption(option, 'remove must be a list of names')
+  if (!isList) throwInvalidOption(option, '"remove" must be an array of header names')
   const set = Object.entries(headers.set ?? {})
   const setFromFile = Object.entries(headers.setFromFile ?? {})
   for (const name of [...[...set, ...setFromFile].map(([key]) => key), ...remove]) {

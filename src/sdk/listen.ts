@@ -137,7 +137,7 @@ async function open(
 
 function warnAboutRetries({ endpointId, url }: TunnelGroupOptions, reason: PikoError): void {
   const fields = { 'endpoint-id': endpointId, url: redactUrl(url), reason: describeError(reason) }
-  warn(undefined, 'the listener cannot connect to Piko, and retries', fields)
+  warn(undefined, 'the listener failed to connect to Piko and is retrying', fields)
 }
 
 function createStartTimeoutError(timeoutMs: number, cause: PikoError | undefined): PikoError {
@@ -173,20 +173,20 @@ function buildTunnelOptions(endpoint: string, options: ListenOptions): TunnelGro
 /** Returns the number of tunnels to open, from `tunnels` or its deprecated alias. */
 function readTunnelCount({ tunnels, connections }: ListenOptions): number {
   if (tunnels !== undefined && connections !== undefined && tunnels !== connections) {
-    const text = 'connections is an alias for tunnels: set tunnels only'
+    const text = '"connections" is an alias for "tunnels": set only "tunnels"'
     throw new PikoError('invalid-option', text)
   }
   const count = tunnels ?? connections ?? DEFAULT_TUNNELS
   if (Number.isSafeInteger(count) && count >= 1) return count
   const name = tunnels === undefined ? 'connections' : 'tunnels'
-  throw new PikoError('invalid-option', `${name}: must be at least 1, and a whole number`)
+  throw new PikoError('invalid-option', `${name}: must be at least 1 and an integer`)
 }
 
 function readOutageTimeout(options: ListenOptions): number {
   const { default: defaultMs, max } = OUTAGE_TIMEOUT_MS
   const timeoutMs = options.outageTimeoutMs ?? defaultMs
   if (Number.isFinite(timeoutMs) && timeoutMs >= 0 && timeoutMs <= max) return timeoutMs
-  throw new PikoError('invalid-option', `outageTimeoutMs: must be from 0 to ${max}`)
+  throw new PikoError('invalid-option', `outageTimeoutMs: must be between 0 and ${max}`)
 }
 
 function readBackoff(bounds: NonNullable<ListenOptions['backoff']>): BackoffOptions {
@@ -196,7 +196,7 @@ function readBackoff(bounds: NonNullable<ListenOptions['backoff']>): BackoffOpti
   }
   throw new PikoError(
     'invalid-option',
-    'backoff: minMs must be above 0, and maxMs must be at least minMs',
+    'backoff: minMs must be greater than 0, and maxMs must be at least minMs',
   )
 }
 
@@ -207,7 +207,7 @@ function readHosts(hosts: readonly string[] = []): readonly string[] {
   return hosts.map((host) => {
     const pattern = parseHostPattern(host)
     if (pattern !== undefined) return pattern
-    throw new PikoError('invalid-option', `hosts: ${host} is not a host name`)
+    throw new PikoError('invalid-option', `hosts: ${host} is not a valid host name`)
   })
 }
 
@@ -220,10 +220,10 @@ function readAffinity(affinity: ListenOptions['affinity'] = 'none'): AffinityMod
 function readBalancing(options: ListenOptions): ListenerBalancing {
   const { weight = DEFAULT_BALANCING.weight, priority = DEFAULT_BALANCING.priority } = options
   if (!isWeight(weight)) {
-    throw new PikoError('invalid-option', `weight: must be a whole number from 0 to ${WEIGHT_MAX}`)
+    throw new PikoError('invalid-option', `weight: must be an integer from 0 to ${WEIGHT_MAX}`)
   }
   if (isPriority(priority)) return { weight, priority }
-  const text = `priority: must be a whole number from 1 to ${PRIORITY_MAX}`
+  const text = `priority: must be an integer from 1 to ${PRIORITY_MAX}`
   throw new PikoError('invalid-option', text)
 }
 
@@ -234,7 +234,7 @@ function readLabels(labels: ListenOptions['labels'] = {}): ReadonlyMap<string, s
   }
   const malformed = entries.find(([key, value]) => !isLabel(key, value))
   if (malformed === undefined) return new Map(entries)
-  const values = `values have up to ${LABEL_CHARACTERS_MAX} characters`
-  const rule = `keys match ${LABEL_KEY.source}, ${values}`
+  const values = `values must have at most ${LABEL_CHARACTERS_MAX} characters`
+  const rule = `keys must match ${LABEL_KEY.source}, and ${values}`
   throw new PikoError('invalid-option', `labels: ${malformed[0]} is invalid; ${rule}`)
 }

@@ -23,11 +23,11 @@ export interface ListenerEvents {
    * the first registration too.
    */
   connected: []
-  /** Emitted when the listener has no tunnel. It tries to connect again after `retryMs`. */
+  /** Emitted when the listener has no open tunnel. The listener retries after `retryMs`. */
   reconnecting: [reason: PikoError, retryMs: number]
   /**
-   * Emitted when a node is shutting down or rebalancing its tunnels. Open connections continue
-   * while the listener reconnects.
+   * Emitted when a node asks the listener to reconnect, because the node is shutting down or
+   * rebalancing. Open connections continue while the listener reconnects.
    */
   draining: []
   /**
@@ -187,7 +187,7 @@ export class Listener
   }
 
   /**
-   * Hands every connection to a server, which does not need to listen on a port:
+   * Passes every connection to a server, which does not need to listen on a port:
    * `listener.serve(http.createServer(app))`. Also accepts a server from `http2.createServer`, or a
    * gRPC server's connection injector.
    */
@@ -291,7 +291,8 @@ export class Listener
       if (this.queue.size === 0) this.unhandledTimer = undefined
       else {
         const text =
-          "connections are waiting: handle 'connection', iterate, or call serve or forwardTo"
+          "connections are waiting to be accepted: add a 'connection' handler, iterate over " +
+            'the listener, or call serve() or forwardTo()'
         warn(this.options.logger, text, { 'endpoint-id': this.endpoint, waiting: this.queue.size })
       }
     }
@@ -306,7 +307,10 @@ export class Listener
     for (const connection of this.queue.takeAll()) this.deliver(connection)
   }
 
-  /** Returns the error for an iterator if something else is consuming the connections. */
+  /**
+   * Returns the error that an iterator should throw if a 'connection' handler or a forwarded
+   * service is already consuming the connections.
+   */
   private getConsumerConflict(): PikoError | undefined {
     const isTaken = this.listenerCount('connection') > 0 || this.service !== undefined
     return isTaken ? new PikoError('connections-taken') : undefined
@@ -356,7 +360,8 @@ function toHttp1Server(server: ConnectionServer | ConnectionInjector): Connectio
   if ('injectConnection' in server) {
     return createHttp2Bridge((connection) => server.injectConnection(connection))
   }
-  // Only HTTP/2 servers have `updateSettings`. Those with TLS read the client's TLS bytes directly.
+  // `updateSettings` identifies an HTTP/2 server. A TLS server needs no bridge, because it reads
+  // the client's TLS bytes directly.
   if (!('updateSettings' in server) || 'setSecureContext' in server) return server
   return createHttp2Bridge((connection) => server.emit('connection', connection))
 }

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http'
 import type { Connection } from './connection.ts'
 
-/** Metadata about a request that its method, URL and body do not include. */
+/** Request metadata: the endpoint, the request ID and the client's address. */
 export interface RequestFacts {
   /**
    * The endpoint that the client requested, or undefined if the request did not come through Piko.
@@ -21,7 +21,7 @@ export interface RequestFacts {
   readonly forwardedFor: readonly string[]
 }
 
-/** Returns what Piko knows about where a request came from. */
+/** Returns the metadata of a `node:http` request: its endpoint, request ID and client address. */
 export function describeRequest(request: IncomingMessage): RequestFacts {
   const { socket, headers } = request
   const connection = isConnection(socket) ? socket : undefined
@@ -37,7 +37,10 @@ export function describeRequest(request: IncomingMessage): RequestFacts {
   }
 }
 
-/** Avoids `instanceof`, because the SDK may be loaded both as an ES module and as CommonJS. */
+/**
+ * Duck-types a Connection. `instanceof` would fail if the SDK is loaded both as an ES module and as
+ * CommonJS.
+ */
 function isConnection(socket: object): socket is Connection {
   return 'endpoint' in socket && 'id' in socket
 }

@@ -19,7 +19,8 @@ export class RewrittenStream implements SplicedStream {
   private readonly response: ResponseRewrite
   private handler: StreamHandler | undefined
   /**
-   * Bytes that the rewrite generated. The peer did not send them, so it gets no credit for them.
+   * Number of bytes that the rewrite generated. The peer did not send them, so no flow-control
+   * credit is returned for them.
    */
   private addedBytes = 0
 

@@ -43,7 +43,7 @@ function createErrorLogger(endpoint: string, logger: ClientLogger | undefined): 
       process.stderr.write(`piko: ${endpoint}: ${request}: the handler failed: ${stack}\n`)
     } else {
       const fields = { 'endpoint-id': endpoint, request, reason: describeError(error), stack }
-      logger.error('the handler failed', fields)
+      logger.error('request handler failed', fields)
     }
   }
 }

@@ -113,6 +113,6 @@ export function parseService(
   if (address !== undefined)
     return { address: { ...address, host: address.host || 'localhost' }, dialer }
   const forms =
-    'a port, host:port, an http or https URL without a path, or the path of a Unix socket'
+    'a port, host:port, an http or https URL without a path, or a Unix socket path'
   throw new PikoError('invalid-option', `address: ${text} is not ${forms}`)
 }

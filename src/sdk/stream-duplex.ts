@@ -30,7 +30,7 @@ export class StreamDuplex extends Duplex {
   /** Bytes received for which no flow-control credit has been returned yet. */
   private uncreditedBytes = 0
   private pendingWrite: WriteCallback | undefined
-  /** The error for any further write, set once the peer has ended both directions. */
+  /** The error that later writes fail with. Set once the peer has closed both directions. */
   private writeError: PikoError | undefined
   private idleTimeoutMs = 0
   private idleTimer: NodeJS.Timeout | undefined
@@ -53,7 +53,9 @@ export class StreamDuplex extends Duplex {
     return chunk
   }
 
-  /** Does nothing. Bytes arrive whenever the flow-control window allows. */
+  /**
+   * Does nothing. Data is pushed as it arrives, and the flow-control window provides backpressure.
+   */
   override _read(): void {}
 
   override _write(chunk: Buffer, _encoding: BufferEncoding, callback: WriteCallback): void {
@@ -96,7 +98,10 @@ export class StreamDuplex extends Duplex {
     return this
   }
 
-  /** Does nothing. A tunnel never delays writes, and it sends its own keep-alives. */
+  /**
+   * No-op, for `net.Socket` compatibility. A tunnel never delays writes, and it sends its own
+   * keep-alives.
+   */
   setNoDelay(): this {
     return this
   }
@@ -105,7 +110,7 @@ export class StreamDuplex extends Duplex {
     return this
   }
 
-  /** Does nothing. The tunnel, not its streams, keeps the process alive. */
+  /** No-op, for `net.Socket` compatibility. Only the tunnel keeps the process alive. */
   ref(): this {
     return this
   }
@@ -122,7 +127,8 @@ export class StreamDuplex extends Duplex {
   }
 
   /**
-   * Emits 'end' even if the application never reads, like a socket. Otherwise it would never close.
+   * Handles the peer's FIN. Like a socket, emits 'end' even if the application never reads, because
+   * the connection would otherwise never close.
    */
   private onPeerEnd(): void {
     this.push(null)

@@ -29,7 +29,7 @@ test('wrapUserLogger: passes the message and all fields to pino', () => {
   ])
 })
 
-test('wrapUserLogger: passes the message, then the fields, to other loggers', () => {
+test('wrapUserLogger: calls a non-pino logger with the message first and the fields second', () => {
   const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() }
   wrapUserLogger(logger)?.warn('disconnected', FIELDS)
   expect(logger.warn).toHaveBeenCalledExactlyOnceWith('disconnected', FIELDS)

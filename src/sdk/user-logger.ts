@@ -8,7 +8,7 @@ type LogFields = Readonly<Record<string, unknown>>
 /** Identifies pino loggers, whose methods take the fields before the message. */
 const PINO = Symbol.for('pino.serializers')
 
-/** Wraps the application's logger for use by the SDK. `callUserCode` handles its exceptions. */
+/** Wraps the application's logger, so that an exception in the logger cannot interrupt the SDK. */
 export function wrapUserLogger(logger: ClientLogger | undefined): ClientLogger | undefined {
   return logger === undefined || logger instanceof UserLogger ? logger : new UserLogger(logger)
 }
@@ -49,12 +49,15 @@ class UserLogger implements ClientLogger {
 
 type PinoMethod = (fields: LogFields, message: string) => void
 
-/** Limits each warning to once a minute, since a process's listeners often fail the same way. */
+/**
+ * Rate-limits each process warning to once a minute, since many listeners often fail for the same
+ * reason.
+ */
 const PROCESS_WARNINGS = new RepeatFilter(60_000)
 
 /**
- * Warns about a condition that would otherwise look like a hang. Without a logger, emits a process
- * warning, which Node prints to stderr, deduplicated by message and URL.
+ * Logs a warning about a condition that would otherwise look like a hang. If there is no logger,
+ * emits a Node.js process warning instead, deduplicated by message and URL.
  */
 export function warn(logger: ClientLogger | undefined, message: string, fields: LogFields): void {
   if (logger !== undefined) return logger.warn(message, fields)

@@ -79,7 +79,8 @@ export class Server implements Reloadable<ServerConfig> {
     const { config, parts } = this
     await parts.records.load()
     await parts.features.load()
-    // Must run after the records are loaded, because stored rules and tenants also protect ports.
+    // Log warnings about unprotected ports only after the records are loaded, because stored access
+    // rules and tenants also count as protection.
     parts.exposure.startLogging(this.logger)
     // Load the authentication keys before opening any port that needs them.
     await parts.authentication.start()
@@ -123,14 +124,20 @@ export class Server implements Reloadable<ServerConfig> {
     return addresses
   }
 
-  /** Returns a terminal summary of the ports and who can access them. Call only after `start`. */
+  /**
+   * Returns a summary of the ports and who can access them, for display in a terminal. Call only
+   * after `start`.
+   */
   async summary(): Promise<string> {
     const { nodeId, addresses, parts } = this
-    assert(addresses !== undefined, 'the node has started')
+    assert(addresses !== undefined, 'the node must already be started')
     return formatNodeSummary({ nodeId, version: VERSION, addresses }, parts.exposure.settings)
   }
 
-  /** Whether traffic is served by workers, which can be replaced to apply startup-only settings. */
+  /**
+   * Whether worker processes serve the traffic. If so, a reload can apply startup-only settings by
+   * replacing the workers.
+   */
   get hasWorkers(): boolean {
     return this.pool !== undefined
   }
@@ -139,12 +146,12 @@ export class Server implements Reloadable<ServerConfig> {
   async reload(config: ServerConfig, valueSources: ValueSources): Promise<void> {
     const { configuration, traffic } = this.parts
     const effective = configuration.previewReload(config)
-    // The file already passed this check, but it may have relied on a secret that only takes effect
-    // after a restart.
+    // Validate again against the effective settings. The config file passed this check, but it may
+    // rely on a new `cluster.secret`, which only takes effect after a restart.
     const [validationError] = validateClusterJoin(effective)
     if (validationError !== undefined)
       throw new Error(`${validationError.text}; then restart the node`)
-    // Reload traffic first, because the workers may reject the new configuration.
+    // Apply the traffic settings first, because the workers may reject the new configuration.
     await traffic.reload(effective)
     this.config = effective
     configuration.reload(config, valueSources)
@@ -158,8 +165,8 @@ export class Server implements Reloadable<ServerConfig> {
   }
 
   /**
-   * Shuts down gracefully. Anything still in flight when the grace period expires is counted in the
-   * log and aborted.
+   * Shuts down gracefully. When the grace period expires, logs how many requests and streams are
+   * still in flight and aborts them.
    */
   async shutdown(): Promise<void> {
     const { parts } = this
@@ -177,7 +184,8 @@ export class Server implements Reloadable<ServerConfig> {
     parts.rebalancer.stop()
     traffic.leave()
     membership.announceDraining()
-    // Move the agents that support it right away: a container is killed after only ten seconds.
+    // Tell agents that support make-before-break to reconnect to another node now, because a
+    // container may be killed ten seconds after the stop signal.
     if (hasOthers) traffic.moveListeners(shutdownOptions())
     // Keep serving normally until load balancers have noticed that the node is not ready.
     await this.waitShutdownDelay(hasOthers)
@@ -187,7 +195,8 @@ export class Server implements Reloadable<ServerConfig> {
     if (!hasOthers) await requestsFinished
     await traffic.drainTunnels(shutdownOptions())
     await requestsFinished
-    // Stop counting toward the quorum while peers can still reach this node by RPC.
+    // Wait for the features' shutdown hooks, which remove this node from the quorum, while peers
+    // can still reach it by RPC.
     await featuresLeft
     await traffic.close()
     await parts.redirect?.close()
@@ -212,7 +221,7 @@ export class Server implements Reloadable<ServerConfig> {
       network: SYSTEM_NETWORK,
       timers: SYSTEM_TIMERS,
       onResolveRetry: (name, reason) =>
-        this.logger.warn('waiting for the advertised name to resolve', { name, reason }),
+        this.logger.warn('waiting for the advertised host name to resolve', { name, reason }),
     })
   }
 
@@ -225,8 +234,8 @@ export class Server implements Reloadable<ServerConfig> {
     const { membership } = this.parts
     const proxyAddress = advertisedAddresses.forPort(proxy, config.proxy.advertiseAddr)
     const adminAddress = advertisedAddresses.forPort(admin, config.admin.advertiseAddr)
-    // Advertise TLS before the address, so that no peer learns the address and connects in
-    // plaintext.
+    // Advertise the admin port's TLS flag before its address. Otherwise a peer could learn the
+    // address first and connect in plaintext.
     if (hasTls(config.admin.tls)) membership.advertise(ADMIN_TLS_KEY, 'true')
     membership.advertise(PROXY_ADDRESS_KEY, formatHostPort(proxyAddress))
     membership.advertise(ADMIN_ADDRESS_KEY, formatHostPort(adminAddress))
@@ -237,7 +246,7 @@ export class Server implements Reloadable<ServerConfig> {
     const { shutdown, gracePeriodMs } = this.config
     const delayMs = hasOthers ? Math.min(shutdown.delayMs, gracePeriodMs / 2) : 0
     if (delayMs === 0) return
-    this.logger.info('serving until load balancers notice', { 'at-most': formatDuration(delayMs) })
+    this.logger.info('still serving until load balancers notice the shutdown', { 'at-most': formatDuration(delayMs) })
     await waitForBalancers(delayMs, () => this.parts.limits.lastUsedMs)
   }
 

@@ -29,7 +29,7 @@ test.each([
     const read = (value: string) =>
       loadConfig(serverConfig, { argv: [...flags, `--proxy.tls.passthrough=${value}`] })
     expect(() => read('on')).toThrow(
-      `passthrough does not check ${asked}: only unauthenticated may be`,
+      `passthrough does not check ${asked}: set it to "unauthenticated"`,
     )
     expect(read('unauthenticated').proxy.tls.passthrough).toBe('unauthenticated')
   },
@@ -52,16 +52,19 @@ test('proxy.hosts: warns about two rules for the same host', () => {
   expect(hosts.map(({ host }) => host)).toEqual(['app.example.com', 'app.example.com'])
   expect(warnings).toEqual([
     'proxy: the second rule for app.example.com never applies: ' +
-      'its requests go to the endpoint a of the first',
+      'the first rule sends its requests to the endpoint a',
   ])
 })
 
 test.each([
-  ['{ host: a.example, endpoint: "{1}" }', 'endpoint has {1}, but host has no asterisk'],
+  ['{ host: a.example, endpoint: "{1}" }', 'endpoint contains {1}, but host has no wildcard'],
   ['{ host: a.example, endpoint: "a\\tb" }', 'endpoint id has control characters'],
   ['{ host: a.example }', 'missing endpoint'],
   ['{ endpoint: a }', 'missing host'],
-  ['{ host: a.example, endpoint: a, tenant: acme }', 'tenant acme of a.example is not in'],
+  [
+    '{ host: a.example, endpoint: a, tenant: acme }',
+    'a.example refers to the tenant acme, which is not in',
+  ],
 ])('proxy.hosts: rejects %s', (rule, reason) => {
   expect(() => hostsOf(rule)).toThrow(reason)
 })

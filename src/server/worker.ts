@@ -25,7 +25,9 @@ import type {
   WorkerStartOptions,
 } from './workers/worker-messages.ts'
 
-/** How often the worker reports its load, and changes in tenant usage, to the primary process. */
+/**
+ * Intervals at which the worker reports its load and its tenant quota usage to the primary process.
+ */
 const LOAD_REPORT_INTERVAL_MS = 1_000
 const TENANT_REPORT_INTERVAL_MS = 100
 
@@ -66,7 +68,7 @@ export class Worker {
   }
 
   private get parts(): WorkerParts {
-    assert(this.running !== undefined, 'the worker has started')
+    assert(this.running !== undefined, 'the worker must already be started')
     return this.running.parts
   }
 
@@ -178,7 +180,10 @@ export class Worker {
     this.running?.log.configure(config.log)
   }
 
-  /** Drains this worker to its siblings, using the same steps as Server.shutdown. */
+  /**
+   * Drains this worker before it is replaced. Its clients and listeners reconnect to the node's
+   * other workers. Follows the same steps as Server.shutdown.
+   */
   private async retire(withinMs: number): Promise<void> {
     const { traffic } = this.parts
     const deadlineMs = performance.now() + withinMs
@@ -190,7 +195,7 @@ export class Worker {
     const abortTimer = setTimeout(() => traffic.abort(), withinMs)
     traffic.leave()
     traffic.moveListeners(shutdownOptions())
-    // Give busy keep-alive clients time to reconnect, which each does after its next response.
+    // Give busy keep-alive clients time to reconnect. Each client does so after its next response.
     await wait(Math.min(CLIENT_RECONNECT_WINDOW_MS, withinMs / 2))
     const requestsFinished = traffic.finishRequests()
     await traffic.drainTunnels(shutdownOptions())

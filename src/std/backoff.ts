@@ -14,8 +14,8 @@ export interface BackoffOptions {
 }
 
 /**
- * The same backoff as the Go Piko's clients, except that their maximum is 15 s. Ours is lower,
- * because a listener must reconnect within 10 s of the nodes coming back.
+ * The backoff for reconnecting to a node. It matches the Go Piko's clients, except for a lower
+ * maximum (theirs is 15 s): a listener must reconnect within 10 s after the nodes recover.
  */
 export const RECONNECT_BACKOFF: BackoffOptions = { minMs: 100, maxMs: 8_000, jitter: 0.1 }
 

@@ -25,7 +25,7 @@ test('BoundedMap: behaves like a Map whose first key is evicted manually', () =>
   )
 })
 
-test('BoundedSet: an evicted key counts as new again', () => {
+test('BoundedSet: an evicted key is treated as new when it is added again', () => {
   const set = new BoundedSet<string>(2)
   const isNew = ['a', 'b', 'a', 'c', 'a'].map((key) => set.add(key))
   expect(isNew).toEqual([true, true, false, true, true])

@@ -24,7 +24,8 @@ export class BoundedMap<Key, Value> extends Map<Key, Value> {
 
   override delete(key: Key): boolean {
     if (!super.delete(key)) return false
-    // An idle iterator retains every hash table that V8 has replaced since it last advanced.
+    // Drop the iterator periodically. An unused iterator retains every hash table that V8 has
+    // replaced since it last advanced.
     this.deletedCount = (this.deletedCount + 1) % this.sizeMax
     if (this.deletedCount === 0) this.oldest = undefined
     return true
@@ -48,7 +49,7 @@ export class BoundedSet<Key> {
     return this.map.has(key)
   }
 
-  /** Returns whether the key is new. */
+  /** Adds a key. Returns false if it was already in the set. */
   add(key: Key): boolean {
     if (this.map.has(key)) return false
     this.map.set(key, true)

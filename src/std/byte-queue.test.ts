@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { ByteQueue } from './byte-queue.ts'
 
-test('bytes are shifted in order and counted, for any chunks and sizes', () => {
+test('ByteQueue: returns bytes in FIFO order and tracks its length, for any chunk and read sizes', () => {
   const chunk = fc.uint8Array({ maxLength: 40 })
   const step = fc.oneof(chunk, fc.integer({ min: 1, max: 60 }))
   fc.assert(
@@ -28,7 +28,7 @@ test('an empty chunk is not stored', () => {
   const queue = new ByteQueue()
   queue.push(new Uint8Array(0))
   expect(queue.byteLength).toBe(0)
-  expect(() => queue.shift(1)).toThrow('shift needs bytes')
+  expect(() => queue.shift(1)).toThrow('shift() requires a non-empty queue')
 })
 
 test('clear leaves an empty queue that can be used again', () => {

@@ -23,7 +23,10 @@ export class ChunkCoalescer {
   private buffer = NO_BYTES
   private length = 0
 
-  /** Chunks below `smallBytes` are small. The first `passThroughMax` of them are not coalesced. */
+  /**
+   * The first `passThroughMax` chunks below `smallBytes` are passed through. Later small chunks are
+   * coalesced.
+   */
   constructor(smallBytes: number, passThroughMax: number) {
     this.smallBytes = smallBytes
     this.passThroughMax = passThroughMax
@@ -39,8 +42,8 @@ export class ChunkCoalescer {
   }
 
   /**
-   * Either buffers the chunk for `flush`, or returns it (possibly copied) for delivery. A reader
-   * that is keeping up retains nothing, so it gets every chunk unchanged.
+   * Buffers the chunk until `flush`, or returns it (possibly copied) for immediate delivery. If the
+   * reader is not lagging, the chunk is always returned unchanged.
    */
   add(chunk: Uint8Array, isReaderLagging: boolean): Uint8Array | undefined {
     if (!isReaderLagging) {

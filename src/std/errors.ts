@@ -33,7 +33,10 @@ export function describeError(thrown: unknown): string {
   return parts.join(': ')
 }
 
-/** Dual-stack dials fail with an AggregateError whose own message is empty. */
+/**
+ * Returns an error's message. An AggregateError from a dual-stack dial has none, so its inner
+ * messages are joined.
+ */
 function getMessage(error: unknown): string {
   if (error instanceof AggregateError && error.message === '') {
     return error.errors.map(getMessage).join(', ')

@@ -13,7 +13,7 @@ function drained(queue: FairQueue<string>): string[] {
   return items
 }
 
-test("addresses are served round-robin, and each address's items stay in order", () => {
+test("FairQueue: client addresses are served round-robin, and each address's items stay in order", () => {
   const queue = filled(10, ['a1', 'a2', 'a3', 'b1', 'c1', 'c2'])
   expect(drained(queue)).toEqual(['a1', 'b1', 'c1', 'a2', 'c2', 'a3'])
   expect(queue.size).toBe(0)
@@ -33,7 +33,7 @@ test('when full, the newest item of the longest per-address queue is evicted in 
   expect(drained(queue)).toEqual(['a1', 'b1', 'c1', 'a2'])
 })
 
-test('removing an item does not affect the other items', () => {
+test('FairQueue: removing an item leaves the remaining items queued', () => {
   const queue = filled(4, ['a1', 'a2', 'b1'])
   queue.remove('a', 'a1')
   queue.remove('b', 'b1')

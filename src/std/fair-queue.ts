@@ -48,7 +48,7 @@ export class FairQueue<Item> {
     return first && this.dequeue(...first)
   }
 
-  /** Removes and returns the oldest item of the client that has the fewest. */
+  /** Removes and returns the oldest item of the client with the shortest queue. */
   nextFromShortest(): Item | undefined {
     let shortest: [string, Item[]] | undefined
     for (const entry of this.queues) {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { FairShares } from './fair-shares.ts'
 
-test('FairShares: each client can take half of the free slots, until none are left', () => {
+test('FairShares: each client can take half of the free slots, until no slots are left', () => {
   const shares = new FairShares(8)
   const takeAll = (client) =>
     Array.from({ length: 9 }, () => shares.tryAcquire(client)).filter(Boolean)

@@ -1,11 +1,11 @@
 /**
- * A non-blocking semaphore that divides its slots fairly among clients. A client gets a slot only
- * while it holds fewer than remain free, so one client can take at most half, the next half of the
- * rest, and so on.
+ * A non-blocking semaphore that divides its slots fairly among clients. A client can acquire a slot
+ * only if it has fewer slots than are still free. The first client can thus take at most half, the
+ * second half of the remainder, and so on.
  */
 export class FairShares {
   private readonly slotsMax: number
-  /** The slots held by each client. Clients with none have no entry. */
+  /** The number of slots in use per client. Clients without slots have no entry. */
   private readonly held = new Map<string, number>()
   private total = 0
 

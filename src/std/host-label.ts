@@ -8,4 +8,5 @@ export function isHostLabel(endpointId: string): boolean {
 
 /** The warning for an endpoint ID that is not a valid DNS label. */
 export const INVALID_HOST_LABEL_WARNING =
-  'the endpoint id is not a valid host name label: clients must send it in x-piko-endpoint'
+  'the endpoint id is not a valid host name label, so clients must send it in the ' +
+    'x-piko-endpoint header'

@@ -11,7 +11,7 @@ test.each([
   expect(normalizeHost(host)).toBe(name)
 })
 
-test('findByHost: an exact name takes precedence over a wildcard, which matches one label', () => {
+test('findByHost: an exact hostname takes precedence over a wildcard, and a wildcard matches one DNS label', () => {
   const values = new Map([
     ['app.example.com', 'exact'],
     ['*.example.com', 'wildcard'],

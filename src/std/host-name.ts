@@ -22,7 +22,10 @@ export function findByHost<Value>(
   return dot > 0 ? values.get(`*${name.slice(dot)}`) : undefined
 }
 
-/** Labels of letters, digits, `-` and `_`, as DNS and clients accept them. */
+/**
+ * Matches a host name with an optional `*.` prefix. Labels may contain letters, digits, `-` and
+ * `_`.
+ */
 const HOST_PATTERN = /^(?:\*\.)?[a-z0-9_-]{1,63}(?:\.[a-z0-9_-]{1,63})*$/
 
 const HOST_CHARACTERS_MAX = 253

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { IdMap } from './id-map.ts'
 
-test('members are found by their id until they are deleted', () => {
+test('IdMap: entries can be looked up by ID until they are deleted', () => {
   const map = new IdMap<{ id: number }>()
   expect(map.get(2)).toBeUndefined()
   expect(map.delete(2)).toBe(false)
@@ -37,7 +37,7 @@ test('IdMap behaves as a Map, for any order of adding and deleting', () => {
   )
 })
 
-test('members that collide on the same slot can be deleted in any order', () => {
+test('IdMap: entries whose IDs collide in the same slot can be deleted in any order', () => {
   const map = new IdMap<{ id: number }>()
   // With 64 slots, all of these IDs hash to the first one.
   for (const id of [0, 128, 256]) map.add({ id })

@@ -1,4 +1,4 @@
-/** The minimum capacity once the map is in use. Capacities are powers of two. */
+/** The minimum capacity of a non-empty map. Capacities are powers of two. */
 const CAPACITY_MIN = 64
 
 /** An object with an immutable numeric ID. */
@@ -36,7 +36,7 @@ export class IdMap<T extends HasId> {
     }
   }
 
-  /** Adds a member, whose ID must not already be in the map. */
+  /** Adds an entry. Its ID must not already be in the map. */
   add(member: T): void {
     if (2 * (this.count + 1) > this.slots.length) {
       this.resize(Math.max(CAPACITY_MIN, 2 * this.slots.length))
@@ -45,7 +45,7 @@ export class IdMap<T extends HasId> {
     insert(this.slots, member)
   }
 
-  /** Removes the member with this ID. Returns false if there is none. */
+  /** Removes the entry with this ID. Returns false if there is none. */
   delete(id: number): boolean {
     if (this.count === 0) return false
     const { slots } = this
@@ -77,7 +77,8 @@ export class IdMap<T extends HasId> {
     for (let at = (gap + 1) & mask; slots[at] !== undefined; at = (at + 1) & mask) {
       const member = slots[at] as T
       const homeSlot = (member.id >>> 1) & mask
-      // A member can move back only if its home slot is not between the gap and its current slot.
+      // An entry can shift into the gap only if its home slot is not between the gap and its
+      // current slot.
       if (((at - homeSlot) & mask) < ((at - gap) & mask)) continue
       slots[gap] = member
       slots[at] = undefined

@@ -23,7 +23,7 @@ export function normalizeToken(text: string): string {
 
 /** One PEM block (RFC 7468). */
 export interface PemBlock {
-  /** `CERTIFICATE`, `RSA PRIVATE KEY`, … */
+  /** The PEM label, such as `CERTIFICATE` or `RSA PRIVATE KEY`. */
   readonly label: string
   /** The block in strict PEM format. Undefined if it is unterminated or not valid base64. */
   readonly pem: string | undefined

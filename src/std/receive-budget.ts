@@ -1,15 +1,19 @@
 import { clientNetwork } from './client-network.ts'
 
 /**
- * Windows may grow only while their growth plus the buffered bytes stays below this fraction of the
- * limit, so that stalled readers with large windows cannot exhaust it.
+ * Receive windows may grow only while their total growth plus the buffered bytes is below this
+ * fraction of the buffer limit. This keeps stalled readers with large windows from exhausting the
+ * limit.
  */
 export const WINDOW_GROWTH_FRACTION = 1 / 4
 
-/** Eviction frees memory down to this fraction of the limit, so it does not recur immediately. */
+/**
+ * Eviction reduces buffered bytes to this fraction of the limit, so that it is not triggered again
+ * immediately.
+ */
 const LOW_WATERMARK_FRACTION = 7 / 8
 
-/** Something that buffers received bytes for a reader, usually a stream. */
+/** An object that buffers received bytes for a reader, usually a stream. */
 export interface BufferHolder {
   readonly heldBytes: number
   /** The client IP to which the bytes are attributed, or '' if unknown. */
@@ -17,13 +21,13 @@ export interface BufferHolder {
   /** When the reader last consumed data, or started to fall behind. */
   readonly lastProgressMs: number
   /**
-   * Aborts the request to free its bytes. `limit` says whether the per-connection limit (`own`) or
-   * the shared budget was exceeded.
+   * Aborts the request to free its buffer. `limit` says which limit was exceeded: per-connection
+   * (`own`) or shared (`budget`).
    */
   evict(limit: 'own' | 'budget'): void
 }
 
-/** The buffer holders of one tunnel session or HTTP/2 connection. */
+/** The streams and other objects that buffer data for one tunnel session or HTTP/2 connection. */
 export interface BufferHolderSet {
   readonly heldBytes: number
   holders(): Iterable<BufferHolder>
@@ -31,18 +35,22 @@ export interface BufferHolderSet {
 
 /** A limit on received but unconsumed bytes, shared by sessions and connections. */
 export interface ReceiveBudget {
-  /** Registers a set's holders as eviction candidates, until `leave` is called. */
+  /** Registers a connection's streams as eviction candidates, until `unregister` is called. */
   join?(set: BufferHolderSet): void
   leave?(set: BufferHolderSet): void
-  /** Records bytes received or, if negative, consumed. This may evict any holder. */
+  /**
+   * Adjusts the count of buffered bytes: positive when received, negative when consumed. An
+   * increase may evict any stream.
+   */
   hold(byteCount: number, nowMs: number): void
   /**
-   * Reserves memory for window growth, or releases it if negative. Returns false to deny growth.
+   * Reserves memory for receive window growth, or releases it if `byteCount` is negative. Returns
+   * false if the growth is denied.
    */
   grow(byteCount: number): boolean
 }
 
-/** One client's buffer holders and their total size. */
+/** One client's buffering streams and their total buffered bytes. */
 export interface ClientBuffers {
   heldBytes: number
   readonly holders: BufferHolder[]
@@ -62,12 +70,12 @@ export function groupByClient(holders: Iterable<BufferHolder>): Map<string, Clie
 }
 
 /**
- * Selects the holders to evict, in order, when a set exceeds `bytesMax`.
+ * Selects the streams to evict, in order, when the buffered bytes exceed `bytesMax`.
  *
- * A peer may fill a stream's initial window without asking, so backpressure is not always enough
- * and a stream must be reset. The stream that happened to receive data last may be innocent.
- * Instead, streams are repeatedly taken from the client that buffers the most, starting with the
- * one that has buffered the most bytes for the longest time.
+ * A peer may always fill a stream's initial window, so backpressure alone cannot enforce the limit
+ * and some streams must be reset. The stream that received data last is not necessarily the cause.
+ * Streams are instead evicted from the client that buffers the most, starting with the stream that
+ * has buffered the most bytes for the longest time.
  */
 export function selectEvictions(
   set: BufferHolderSet,

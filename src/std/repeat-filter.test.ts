@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { RepeatFilter } from './repeat-filter.ts'
 
-test('RepeatFilter: lets a message through once per interval, regardless of other messages', () => {
+test('RepeatFilter: allows each distinct message once per interval', () => {
   const filter = new RepeatFilter(10)
   expect(filter.isNew('a', 0)).toBe(true)
   expect(filter.isNew('b', 1)).toBe(true)
@@ -19,7 +19,7 @@ test('RepeatFilter: memory stays bounded with any number of distinct messages', 
   expect(filter.isNew('0', 1)).toBe(true)
 })
 
-test('RepeatFilter: with a capacity of one, a changed message always gets through', () => {
+test('RepeatFilter: with a capacity of 1, a message that differs from the previous message is never suppressed', () => {
   const filter = new RepeatFilter(10, 1)
   expect(['a', 'a', 'b', 'a'].map((text) => filter.isNew(text, 0))).toEqual([
     true,

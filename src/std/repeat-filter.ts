@@ -22,7 +22,7 @@ export class RepeatFilter {
     return true
   }
 
-  /** Forgets all messages. */
+  /** Resets the filter, so that every message is logged again. */
   clear(): void {
     this.suppressedUntilMs.clear()
   }

@@ -12,7 +12,7 @@ function tasks() {
   return { begun, task }
 }
 
-test('SerialQueue: a task starts after the previous one settles, even if it failed', async () => {
+test('SerialQueue: a task starts after the previous task settles, even if that task failed', async () => {
   const { begun, task } = tasks()
   const queue = new SerialQueue()
   const [first, second] = [queue.run(task('first')), queue.run(task('second'))]
@@ -31,7 +31,7 @@ test('SerialQueue: a task starts after the previous one settles, even if it fail
   expect(await settled).toBe(true)
 })
 
-test('CoalescedWrites: calls during a write share the next write, and are unaffected if the current one fails', async () => {
+test('CoalescedWrites: calls made during a write are coalesced into the next write, even if the current write fails', async () => {
   const { begun, task } = tasks()
   const writes = new CoalescedWrites<string>()
   const first = writes.run(task('first'))

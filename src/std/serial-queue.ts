@@ -27,8 +27,9 @@ export class CoalescedWrites<Result = void> {
   private pending: Promise<Result> | undefined
 
   /**
-   * Settles with the result of a write that started after this call. If a write is already pending,
-   * `write` is not called, so every `write` must read the latest data when it starts.
+   * Requests a write, and settles with the result of a write that starts after this call. If
+   * another write is already queued, it is used instead of `write`. Every `write` must therefore
+   * read the latest data when it starts.
    */
   async run(write: () => Promise<Result>): Promise<Result> {
     this.pending ??= this.queue.run(async () => {

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { bucketDebtMs, chargeBucket } from './token-bucket.ts'
 
-test('token bucket: a new bucket is full, and idle time does not fill it beyond that', () => {
+test('token bucket: starts full and never refills beyond its capacity', () => {
   expect(bucketDebtMs(undefined, 500)).toBe(0)
   const fullAtMs = chargeBucket(undefined, 100, 500)
   expect([500, 560, 600, 9_000].map((nowMs) => bucketDebtMs(fullAtMs, nowMs))).toEqual([

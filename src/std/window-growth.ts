@@ -12,8 +12,8 @@ export interface WindowSample {
 }
 
 /**
- * Auto-tunes a receive window: returns how many bytes to grow it by, or a negative number to shrink
- * it. Shrinking starts late and is gradual.
+ * Auto-tunes a receive window. Returns the number of bytes to grow it by, or a negative number to
+ * shrink it. The window shrinks gradually, and only when it is far larger than needed.
  */
 export function windowGrowth(window: WindowSample): number {
   const { sizeBytes, bytesMin, bytesMax, bytesPerMs, rttMs } = window

@@ -64,7 +64,7 @@ test.each(['a', '=1', 'a b=1', 'a=%', 'a=%0A', 'a=b\nc=d'])(
   },
 )
 
-test('tracing: settings override trace-specific variables, which override generic variables', () => {
+test('tracing: config settings override OTEL trace-specific variables, which override generic OTEL variables', () => {
   const env = {
     OTEL_EXPORTER_OTLP_ENDPOINT: 'http://all',
     OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: 'http://traces/in',
@@ -103,12 +103,12 @@ test.each([
   ['OTEL_SDK_DISABLED', '1', 'false'],
   ['OTEL_BSP_SCHEDULE_DELAY', '9999999999', '100'],
   ['OTEL_CONFIG_FILE', 'otel.yaml', ''],
-])('tracing: warns about %s=%s but not about %j', (name, bad, good) => {
+])('tracing: warns about the invalid variable %s=%s but not about the valid value %j', (name, bad, good) => {
   expect(warned('http://a', { [name]: bad })).toEqual([name])
   expect(warned('http://a', { [name]: good })).toEqual([])
 })
 
-test('tracing: does not warn about variables for other signals, or if no endpoint is set', () => {
+test('tracing: does not warn about OTEL variables for other signals such as metrics, or if no endpoint is set', () => {
   expect(warned('', { OTEL_TRACES_EXPORTER: 'zipkin' })).toEqual([])
   expect(warned('http://a', { OTEL_METRICS_EXPORTER: 'prometheus' })).toEqual([])
   expect(warned('', { OTEL_EXPORTER_OTLP_ENDPOINT: 'collector:4317' })).toHaveLength(1)

@@ -5,7 +5,7 @@ export type Environment = Readonly<Record<string, string | undefined>>
 /** Connection settings for the OTLP collector. */
 export interface Collector {
   readonly url: string
-  /** Header names are lowercase. */
+  /** Request headers to send to the collector. Names are lowercase. */
   readonly headers: Readonly<Record<string, string>>
   readonly isCompressed: boolean
   /** Paths to PEM files. Empty if not set. */
@@ -82,7 +82,10 @@ export function parsePositiveInt(value: string | undefined): number | undefined 
   return Number.isInteger(count) && count > 0 && count < 2 ** 31 ? count : undefined
 }
 
-/** The trace-specific endpoint is used as is. The generic endpoint gets `/v1/traces` appended. */
+/**
+ * Returns the traces URL from the environment. The trace-specific endpoint is used as is, and the
+ * generic endpoint gets `/v1/traces` appended.
+ */
 function getUrlFromEnv(env: Environment): string {
   const base = env['OTEL_EXPORTER_OTLP_ENDPOINT'] ?? ''
   return env['OTEL_EXPORTER_OTLP_TRACES_ENDPOINT'] || base.replace(/\/$/, '') + TRACES_PATH

@@ -105,11 +105,11 @@ function readEnvResource(): SpanAttributes {
   )
 }
 
-/** From OTLP/HTTP, "Retryable Response Codes". No other status may be retried. */
+/** Statuses that may be retried, per "Retryable Response Codes" in the OTLP/HTTP specification. */
 const RETRYABLE_STATUSES: ReadonlySet<number> = new Set([429, 502, 503, 504])
 const RETRY = { minMs: 1_000, maxMs: 5_000, jitter: 0.2 }
 
-/** A valid response contains only a count and a message. */
+/** Maximum response size. A valid response contains only a count and a message. */
 const RESPONSE_BYTES_MAX = 64 * 1_024
 
 /** A failed export attempt. */
@@ -139,7 +139,7 @@ export class CollectorClient {
     const backoff = new Backoff(RETRY, Math.random)
     for (;;) {
       const outcome = await this.attempt(body, signal).catch((cause: unknown): Failure => {
-        const error = signal.aborted ? new Error('no response in time') : toError(cause)
+        const error = signal.aborted ? new Error('the request timed out') : toError(cause)
         return { error, waitMs: 0 }
       })
       if (!('error' in outcome)) return outcome
@@ -168,7 +168,7 @@ export class CollectorClient {
     if (status >= 200 && status < 300) return readPartialSuccess(content)
     const serverDelayMs = retryAfterMs(response.headers['retry-after'], Date.now())
     return {
-      error: new Error(`the collector responds with status ${status}`),
+      error: new Error(`the collector responded with status ${status}`),
       waitMs: RETRYABLE_STATUSES.has(status) ? serverDelayMs : Number.POSITIVE_INFINITY,
     }
   }

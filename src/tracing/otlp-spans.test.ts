@@ -48,7 +48,7 @@ test('OtlpSpans: encodes values correctly once the attribute cache is full', () 
   expect(sent(spans).map(({ attributes }) => attributes['path'])).toEqual(paths)
 })
 
-test('OtlpSpans: a span has both the shared attributes and its own', () => {
+test('OtlpSpans: a span has both the shared attributes and its own attributes', () => {
   const spans = new OtlpSpans({ resource: {}, version: '1' })
   const attributes = new RequestAttributes({ node: 'n1' })
   const request = { endpointId: 'é'.repeat(400), method: 'GET' }

@@ -46,7 +46,10 @@ const SPAN_LENGTH_BYTES = 2
 /** Upper bound for the tags and length prefixes of the two messages that wrap the spans. */
 const WRAPPER_BYTES_MAX = 12
 
-/** Maximum length of an attribute value or error message, since clients control some of them. */
+/**
+ * Maximum length of an attribute value or error message. Longer strings are truncated, since some
+ * are client-controlled.
+ */
 const STRING_LENGTH_MAX = 1_024
 
 /**
@@ -115,7 +118,8 @@ export class OtlpSpans {
     request.raw(this.scope)
     request.raw(this.spans.bytes)
     this.spans.clear()
-    // Clear full caches, so that values that never repeat (such as paths) do not crowd out others.
+    // Clear any cache that is full. Otherwise values that never repeat, such as paths, would
+    // permanently crowd out the others.
     for (const values of this.attributeCache.values())
       if (values.size === CACHED_VALUES_MAX) values.clear()
     request.close(scopeSpansStart)
@@ -172,7 +176,10 @@ function truncate(text: string): string {
   return text.length > STRING_LENGTH_MAX ? text.slice(0, STRING_LENGTH_MAX) : text
 }
 
-/** Nanoseconds since 1970, which exceed the whole numbers of JavaScript, in two halves. */
+/**
+ * Writes a timestamp as nanoseconds since the Unix epoch. The value exceeds
+ * Number.MAX_SAFE_INTEGER, so it is computed as two 32-bit halves.
+ */
 function writeTime(writer: ProtobufWriter, tag: number, ms: number): void {
   const microseconds = Math.round(ms * 1_000)
   const low = (microseconds >>> 0) * 1_000

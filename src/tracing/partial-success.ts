@@ -23,7 +23,7 @@ export function readPartialSuccess(body: Buffer): PartialSuccess {
   const fields = typeof partial === 'object' ? parseFields(partial) : undefined
   const [rejected, message] = [fields?.get(1), fields?.get(2)]
   return {
-    // Negative numbers are encoded as values of 2⁶³ and above.
+    // Ignore a negative count, which a varint encodes as 2⁶³ or above.
     rejected: typeof rejected === 'number' && rejected < 2 ** 63 ? rejected : 0,
     message: typeof message === 'object' ? message.toString('utf8') : '',
   }

@@ -49,7 +49,7 @@ export class ProtobufWriter {
     this.offset += bytes.length
   }
 
-  /** Writes an integer from 0 to 2^53 - 1. */
+  /** Writes a varint field. The value must be an integer from 0 to 2^53 - 1. */
   int(tag: number, value: number): void {
     this.ensureCapacity(9)
     this.buffer[this.offset++] = tag
@@ -71,7 +71,7 @@ export class ProtobufWriter {
     this.offset += 9
   }
 
-  /** Writes up to 127 bytes, given as lowercase hex digits. */
+  /** Writes a bytes field of up to 127 bytes, given as lowercase hex digits. */
   hex(tag: number, digits: string): void {
     this.ensureCapacity(2 + digits.length / 2)
     const { buffer } = this
@@ -103,7 +103,7 @@ export class ProtobufWriter {
 
   /**
    * Starts a nested message, reserving `lengthBytes` for its length prefix: one byte for lengths up
-   * to 127, two for up to 16,383. Returns the offset to pass to `close`.
+   * to 127, two for up to 16,383. Returns the offset to pass to `endMessage`.
    */
   open(tag: number, lengthBytes = 1): number {
     this.ensureCapacity(1 + lengthBytes)
@@ -113,8 +113,8 @@ export class ProtobufWriter {
   }
 
   /**
-   * Finishes the nested message at `start`, shifting it if its length prefix differs from the
-   * reserved size.
+   * Finishes the nested message that begins at `start`. Shifts its contents if the length prefix
+   * needs a different number of bytes than was reserved.
    */
   close(start: number, lengthBytes = 1): void {
     const length = this.offset - start
@@ -140,7 +140,10 @@ export class ProtobufWriter {
     this.offset += this.buffer.write(value, this.offset)
   }
 
-  /** Writes seven bits per byte, least significant first. The high bit marks a continuation. */
+  /**
+   * Writes a varint: seven bits per byte, least significant first. The high bit marks a
+   * continuation.
+   */
   private writeVarint(value: number): void {
     let rest = value
     while (rest >= MULTI_BYTE_MIN) {

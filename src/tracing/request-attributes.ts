@@ -10,7 +10,7 @@ const CACHE_SIZE_MAX = 1_024
 export interface RequestSummary {
   readonly endpointId: string
   readonly method: string
-  /** 0 if there was no response. */
+  /** The HTTP response status, or 0 if there was no response. */
   readonly status: number
 }
 

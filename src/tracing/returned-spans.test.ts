@@ -19,7 +19,7 @@ const CALL: ServiceCall = {
 }
 
 test.each([CALL, { ...CALL, status: 0, error: 'connection refused' }])(
-  'ServiceCallParser: parses what the agent wrote, however it is split into chunks',
+  "ServiceCallParser: parses the agent's span report, however it is split into chunks",
   (call) => {
     const line = formatServiceCall(call)
     expect(new ServiceCallParser().push(line)).toEqual(call)

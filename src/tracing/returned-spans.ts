@@ -13,9 +13,12 @@ export interface ServiceCall {
   readonly serviceId: string
   readonly durationMs: number
   readonly service: { readonly host: string; readonly port: number }
-  /** 0 if there was no response. */
+  /** The HTTP response status, or 0 if there was no response. */
   readonly status: number
-  /** Why the agent generated the response itself, or why the response is incomplete. */
+  /**
+   * The error message, if the agent sent its own error response or the service's response was
+   * truncated.
+   */
   readonly error: string | undefined
 }
 

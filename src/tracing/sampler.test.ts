@@ -18,7 +18,7 @@ function isSampled(isChosen: boolean, fields: string[], address: string): boolea
 }
 
 test.each([false, true])(
-  "Sampler: a trusted client's sampling decision overrides the rate (%s)",
+  "Sampler: a trusted client's sampling decision overrides the sample rate (%s)",
   (is) => {
     expect(isSampled(is, recorded, FRIEND)).toBe(true)
     expect(isSampled(is, unrecorded, FRIEND)).toBe(false)
@@ -41,7 +41,7 @@ test('Sampler: ignores a malformed traceparent', () => {
   expect(isSampled(true, malformed, FRIEND)).toBe(true)
 })
 
-test('Sampler: rates 0 and 1 are deterministic', () => {
+test('Sampler: a sample rate of 0 samples no requests, and a rate of 1 samples all requests', () => {
   const sampler = new Sampler({ sampleRate: 0, trusted: [] })
   const count = () =>
     Array.from({ length: 1_000 }, () => sampler.sample([], STRANGER)).filter(Boolean).length

@@ -35,7 +35,7 @@ export class Sampler {
     this.hasTrustedClients = trusted.length > 0
   }
 
-  /** Returns undefined if the request is not sampled. */
+  /** Makes the sampling decision for a request. Returns undefined if the request is not sampled. */
   sample(headers: Readonly<RawHeaders>, clientAddress: string): SampledRequest | undefined {
     const isSampledByRate = Math.random() < this.rate
     if (!isSampledByRate && !this.hasTrustedClients) return undefined

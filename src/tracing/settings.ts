@@ -55,9 +55,9 @@ export const serverTracingSection = section(
 /** Tracing settings for an agent that exports directly to a collector. */
 export const agentTracingSection = section(commonFields, {
   help:
-    'Where the agent exports its spans. If no endpoint is set, the agent sends them to the ' +
-    'node, which exports them with its own. Requests sampled by the node are also sampled by ' +
-    'the agent.',
+    'Where the agent exports its spans. If no collector is configured, the agent sends its ' +
+      'spans to the node, which exports them. Requests sampled by the node are also sampled by ' +
+      'the agent.',
 })
 
 export type TracingConfig = ConfigOf<typeof agentTracingSection>

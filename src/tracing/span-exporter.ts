@@ -100,14 +100,15 @@ export class SpanExporter {
   }
 
   /**
-   * Falls back to the default CAs if the files are unusable, since tracing must not block startup.
+   * Loads the TLS settings for the collector. Falls back to the default CAs if the files are
+   * unusable, since tracing must not block startup.
    */
   private loadTls(): ClientTls | undefined {
     const { collector, logger } = this.options
     try {
       return loadClientTls({ ...collector.tls, serverName: '', insecureSkipVerify: false })
     } catch (error) {
-      const text = 'the certificates of OTEL_EXPORTER_OTLP_* are ignored'
+      const text = 'ignoring unusable certificate files set in OTEL_EXPORTER_OTLP_*'
       logger.warn(text, { reason: describeError(error) })
       return undefined
     }
@@ -124,7 +125,7 @@ export class SpanExporter {
     this.exported.inc(spanCount - rejected)
     if (rejected > 0) {
       this.dropped.with('rejected').inc(rejected)
-      this.warn('the collector rejects spans', reason, rejected)
+      this.warn('the collector rejected some spans', reason, rejected)
     } else if (reason !== '') this.warn('the collector returned a warning', reason, 0)
   }
 

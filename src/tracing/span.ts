@@ -26,12 +26,15 @@ class RandomHexPool {
 /** A `server` span handles a request. A `client` span sends one and waits for the response. */
 export type SpanKind = 'server' | 'client'
 
-/** Names follow OpenTelemetry's semantic conventions. Piko-specific names start with `piko.`. */
+/**
+ * Span attributes. Names follow OpenTelemetry's semantic conventions, and Piko-specific names start
+ * with `piko.`.
+ */
 export type SpanAttributes = Readonly<Record<string, string | number | boolean>>
 
 /** One timed operation within a trace. */
 export interface Span extends SpanContext {
-  /** Empty for the root span of a trace. */
+  /** The parent span id, or empty for the root span of a trace. */
   readonly parentId: string
   readonly name: string
   readonly kind: SpanKind
@@ -45,7 +48,10 @@ export interface Span extends SpanContext {
   readonly error?: string | undefined
 }
 
-/** Receives finished spans. It must read them synchronously and not retain their strings. */
+/**
+ * Receives finished spans. An implementation must read each span synchronously and must not retain
+ * its strings.
+ */
 export interface SpanSink {
   add(span: Span): void
 }

@@ -51,7 +51,7 @@ test.each([
   [`01-${TRACE}-${SPAN}-fe-more`, '03'],
   [`00-${'a'.repeat(32)}-${SPAN}-03`, '01'],
   [`00-${TRACE}-${SPAN}-03-more`, '01'],
-])('traceparent: the replacement for %s has flags %s', (replaced, flags) => {
+])('traceparent: the header that replaces %s has the trace flags %s', (replaced, flags) => {
   const head = `GET / HTTP/1.1\r\nTraceparent: ${replaced}\r\n\r\n`
   const written = withTraceparent(head, { traceId: TRACE, spanId: SPAN }, true)
   expect(written).toContain(`-${SPAN}-${flags}\r\n`)

@@ -34,9 +34,9 @@ export function parseTraceparent(value: string): TraceParent | undefined {
 }
 
 /**
- * Checks the sampled flag, which is set if the last hex digit of the flags is odd. This is much
- * cheaper than parsing, but does not validate the value. Letters with odd values (b, d, f) have
- * even character codes.
+ * Returns whether a `traceparent` value has the sampled flag set, without parsing or validating it.
+ * The flag is set if the last hex digit is odd. Note that the odd hex letters (b, d, f) have even
+ * character codes.
  */
 export function isMarkedSampled(value: string): boolean {
   const code = value.charCodeAt(VERSION_0_LENGTH - 1)
@@ -44,16 +44,17 @@ export function isMarkedSampled(value: string): boolean {
 }
 
 /**
- * Formats the `traceparent` for requests made by a sampled span. If it replaces a header from the
- * same trace, that header's flags are kept, because the `random` flag describes the trace id (Trace
- * Context Level 2).
+ * Formats the `traceparent` header for a request made by a sampled span. If `previousHeader`
+ * belongs to the same trace, its flags are kept, because the `random` flag describes the trace id
+ * (Trace Context Level 2).
  */
 export function formatTraceparent({ traceId, spanId }: SpanContext, replaced = ''): string {
   const isSameTrace = replaced !== '' && parseTraceparent(replaced)?.traceId === traceId
   const inheritedFlags = isSameTrace
     ? Number.parseInt(replaced.slice(FLAGS_OFFSET, VERSION_0_LENGTH), 16)
     : 0
-  // Other flags from a later version have no meaning in version 00.
+  // From a header with a later version, keep only the `random` flag. Its other flags have no
+  // meaning in version 00.
   const flags =
     (replaced.startsWith('00') ? inheritedFlags : inheritedFlags & RANDOM_FLAG) | SAMPLED_FLAG
   return `00-${traceId}-${spanId}-${flags.toString(16).padStart(2, '0')}`

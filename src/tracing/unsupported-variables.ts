@@ -17,8 +17,8 @@ const POSITIVE_INT: Rule = [(value) => parsePositiveInt(value) !== undefined, 'a
 const SAMPLERS = ['always_on', 'always_off', 'traceidratio']
 
 /**
- * Keyed by variable name without the `OTEL_` prefix. Exporter variables also have a `TRACES_`
- * variant.
+ * The supported OpenTelemetry environment variables, keyed by name without the `OTEL_` prefix. Each
+ * exporter variable also has a `TRACES_` variant.
  */
 const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ['SDK_DISABLED', oneOf('true', 'false')],
@@ -33,7 +33,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ['BSP_MAX_EXPORT_BATCH_SIZE', POSITIVE_INT],
   ['BSP_SCHEDULE_DELAY', POSITIVE_INT],
   ['BSP_EXPORT_TIMEOUT', POSITIVE_INT],
-  ['EXPORTER_OTLP_ENDPOINT', [isHttpUrl, 'a URL with http:// or https://']],
+  ['EXPORTER_OTLP_ENDPOINT', [isHttpUrl, 'an http:// or https:// URL']],
   ['EXPORTER_OTLP_PROTOCOL', oneOf('http/protobuf')],
   ['EXPORTER_OTLP_COMPRESSION', oneOf('gzip', 'none')],
   ['EXPORTER_OTLP_HEADERS', [(value) => parseHeaders(value) !== undefined, 'name=value,…']],
@@ -43,7 +43,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ['EXPORTER_OTLP_CLIENT_KEY', ANY],
 ])
 
-const UNKNOWN: Rule = [() => false, 'none: Piko does not read it']
+const UNKNOWN: Rule = [() => false, 'none (Piko does not read this variable)']
 
 /** Matches variables for signals that Piko does not export, or for other languages' SDKs. */
 const UNRELATED_VARIABLE =
@@ -64,7 +64,7 @@ export function warnAboutUnsupportedVariables(
     if (!variable.startsWith('OTEL_') || value === '' || UNRELATED_VARIABLE.test(variable)) continue
     const name = variable.slice('OTEL_'.length).replace('_OTLP_TRACES_', '_OTLP_')
     const [isSupported, supported] = RULES.get(name) ?? UNKNOWN
-    if (!isSupported(value)) logger.warn('unsupported value is ignored', { variable, supported })
+    if (!isSupported(value)) logger.warn('ignoring an environment variable with an unsupported value', { variable, supported })
   }
 }
 

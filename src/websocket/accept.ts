@@ -24,7 +24,10 @@ export interface UpgradedSocket {
   readonly quota?: LoopQuota
 }
 
-/** A tunnel's time per event-loop iteration. It is higher, because a tunnel serves many clients. */
+/**
+ * A tunnel's CPU time quota per event-loop iteration. It is higher than a client's quota, because a
+ * tunnel serves many clients.
+ */
 const TUNNEL_QUOTA_MS = 5
 
 /** The parts of an upgrade request that the handshake reads. */
@@ -80,7 +83,8 @@ function parseHandshakeKey(request: HandshakeRequest): string | LocalReply {
 }
 
 /**
- * Returns the error response that `acceptWebSocket` would send, for callers that need it up front.
+ * Validates a WebSocket handshake without accepting it. Returns the error response if it is
+ * invalid.
  */
 export function validateHandshake(request: HandshakeRequest): LocalReply | undefined {
   const key = parseHandshakeKey(request)

@@ -18,20 +18,23 @@ import { applyMask } from './mask.ts'
 export interface WebSocketHandler {
   /** Unmasked data of a binary message. Never empty, and always a view into the pushed bytes. */
   payload(bytes: Uint8Array): void
-  /** An empty binary message. */
+  /** Called for an empty binary message. */
   emptyMessage(): void
   /**
    * An empty data frame within a fragmented message. `isLast` is true if it ends a non-empty
    * message.
    */
   emptyFragment(isLast: boolean): void
-  /** A ping. The receiver may keep the payload. */
+  /** Called for a ping frame. The handler may retain the payload. */
   ping(payload: Uint8Array): void
   /** A pong, which may be unsolicited (RFC 6455 §5.5.3). */
   pong(): void
-  /** The peer sent Close, with CloseCode.noStatus if it had no code. This is the last call. */
+  /**
+   * Called for a Close frame, with CloseCode.noStatus if it had no code. No further callbacks
+   * follow.
+   */
   closed(closeCode: number, reason: string): void
-  /** The peer violated the protocol. This is the last call. */
+  /** Called when the peer violates the protocol. No further callbacks follow. */
   violated(error: WebSocketError): void
 }
 
@@ -70,7 +73,7 @@ export class WebSocketDecoder {
   private value = 0
   private valueBytes = 0
 
-  /** The current frame. */
+  /** The opcode, remaining length and mask of the frame being decoded. */
   private opcode: number = Opcode.continuation
   private remainingBytes = 0
   private mask = 0
@@ -164,7 +167,7 @@ export class WebSocketDecoder {
   private validateLead(first: number, second: number): WebSocketError | undefined {
     if ((first & RESERVED_BITS) !== 0) return violation('protocol', 'a reserved bit is set')
     if (((second & MASK_BIT) !== 0) !== this.peerMasks) {
-      return violation('protocol', this.peerMasks ? 'a client must mask' : 'a server must not mask')
+      return violation('protocol', this.peerMasks ? 'client frames must be masked' : 'server frames must not be masked')
     }
     const isFinal = (first & FINAL_BIT) !== 0
     switch (first & 0x0f) {
@@ -174,11 +177,11 @@ export class WebSocketDecoder {
           : violation('protocol', 'continuation frame without a preceding message')
       case Opcode.binary:
         return this.inMessage
-          ? violation('protocol', 'a new message before the end of the last one')
+          ? violation('protocol', 'a new message started before the previous message ended')
           : undefined
       case Opcode.text:
         return this.inMessage
-          ? violation('protocol', 'a new message before the end of the last one')
+          ? violation('protocol', 'a new message started before the previous message ended')
           : violation('unsupported-data', 'text messages are not supported')
       case Opcode.close:
       case Opcode.ping:
@@ -188,7 +191,7 @@ export class WebSocketDecoder {
           ? violation('protocol', 'a control frame is too long')
           : undefined
       default:
-        return violation('protocol', 'the opcode is reserved')
+        return violation('protocol', 'reserved opcode')
     }
   }
 
@@ -202,7 +205,7 @@ export class WebSocketDecoder {
   private readLengthHigh(): boolean {
     if (!this.readUint(4)) return false
     if (this.value > 0x7f_ff_ff_ff) {
-      return this.fail(violation('protocol', 'a length has its top bit set'))
+      return this.fail(violation('protocol', 'the most significant bit of the payload length is set'))
     }
     if (this.value > 0) return this.fail(messageTooBigError())
     this.state = 'length-low'
@@ -294,11 +297,11 @@ export class WebSocketDecoder {
 }
 
 function nonMinimalLengthError(): WebSocketError {
-  return violation('protocol', 'a length is not in its shortest form')
+  return violation('protocol', 'the payload length is not minimally encoded')
 }
 
 function messageTooBigError(): WebSocketError {
-  return violation('message-too-big', 'a message is too big')
+  return violation('message-too-big', 'the message exceeds the size limit')
 }
 
 const EMPTY = new Uint8Array(0)

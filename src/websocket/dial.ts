@@ -21,7 +21,7 @@ export interface DialOptions extends RouteTarget {
 
 /** A dial in flight. */
 interface DialAttempt {
-  /** Rejects with a DialError. */
+  /** Resolves with the open WebSocket, or rejects with a DialError. */
   readonly opened: Promise<WebSocketTransport>
   /** Fails the attempt with this error, unless it has already settled. */
   fail(error: DialError): void
@@ -45,7 +45,9 @@ export async function dialWebSocket(options: DialOptions): Promise<WebSocketTran
   }
 }
 
-/** Starts a dial. `failed` is aborted when the attempt fails, to cancel its connection. */
+/**
+ * Starts a dial. `failureSignal` is aborted when the attempt fails, which cancels its connection.
+ */
 function beginDial(target: DialOptions, failed: AbortSignal): DialAttempt {
   const { url, timeoutMs } = target
   const key = makeKey()
@@ -65,7 +67,7 @@ function beginDial(target: DialOptions, failed: AbortSignal): DialAttempt {
   }
   const failWithoutResponse = (cause: Error): void => fail(networkError(target, cause, describe()))
   const timer = setTimeout(
-    () => failWithoutResponse(new Error(`waited ${timeoutMs} ms`)),
+    () => failWithoutResponse(new Error(`timed out after ${timeoutMs} ms`)),
     timeoutMs,
   )
   const settle = (): void => clearTimeout(timer)
@@ -85,7 +87,7 @@ function beginDial(target: DialOptions, failed: AbortSignal): DialAttempt {
     return resolve(new WebSocketTransport(socket, head, 'client'))
   })
   request.once('response', (response) => {
-    // Any other status is a final response. A 101 only gets here if it lacks the upgrade headers.
+    // Node emits `response` for a 101 only if the upgrade headers are missing.
     if (response.statusCode === 101) return failHandshake('the 101 response has no upgrade headers')
     target.onRejected?.(response.headers)
     void readDialError(response).then(fail)
@@ -100,9 +102,9 @@ function validateHandshakeResponse(
   { headers, statusCode }: IncomingMessage,
   key: string,
 ): string | undefined {
-  if (statusCode !== 101) return `status ${statusCode} with an upgrade`
-  if (!upgradesToWebSocket(headers)) return 'the upgrade is to another protocol'
-  if (headers['sec-websocket-accept'] !== acceptValue(key)) return 'sec-websocket-accept is wrong'
+  if (statusCode !== 101) return `unexpected status ${statusCode} in the upgrade response`
+  if (!upgradesToWebSocket(headers)) return 'the server upgraded to a protocol other than WebSocket'
+  if (headers['sec-websocket-accept'] !== acceptValue(key)) return 'invalid Sec-WebSocket-Accept header'
   if (headers['sec-websocket-extensions'] !== undefined)
     return 'the server selected an extension that was not offered'
   if (headers['sec-websocket-protocol'] !== undefined)

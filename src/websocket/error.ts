@@ -6,9 +6,9 @@ export const CloseCode = {
   goingAway: 1001,
   protocolError: 1002,
   unsupportedData: 1003,
-  /** A Close without a code. Never sent. */
+  /** The Close frame had no status code. This code is never sent on the wire. */
   noStatus: 1005,
-  /** A connection that ended without a Close. Never sent. */
+  /** The connection ended without a Close frame. This code is never sent on the wire. */
   abnormal: 1006,
   invalidPayload: 1007,
   messageTooBig: 1009,
@@ -33,10 +33,13 @@ export type WebSocketViolation = keyof typeof VIOLATIONS
  */
 export type WebSocketErrorCode = WebSocketViolation | 'peer-closed' | 'no-close' | 'flood'
 
-/** A WebSocket closed abnormally. */
+/** The error for a WebSocket that closed abnormally. */
 export class WebSocketError extends CodedError<WebSocketErrorCode> {
   override readonly name = 'WebSocketError'
-  /** For a violation, the code sent to the peer; otherwise the code received from it. */
+  /**
+   * The close code: sent to the peer after a protocol violation, and otherwise received from the
+   * peer.
+   */
   readonly closeCode: number
 
   constructor(code: WebSocketErrorCode, message: string, closeCode: number) {
@@ -51,7 +54,7 @@ export function violation(code: WebSocketViolation, rule: string): WebSocketErro
 
 /** Builds the error for a peer that exceeded the per-second limit on empty or control frames. */
 export function floodError(frames: string): WebSocketError {
-  return new WebSocketError('flood', `too many ${frames} within a second`, CloseCode.abnormal)
+  return new WebSocketError('flood', `rate limit exceeded: too many ${frames} within a second`, CloseCode.abnormal)
 }
 
 /** Converts a close code to an error. Returns undefined for a clean close. */
@@ -62,12 +65,12 @@ export function closeError(closeCode: number, reason: string): WebSocketError | 
     case CloseCode.noStatus:
       return undefined
     case CloseCode.abnormal:
-      return new WebSocketError('no-close', 'the connection ended without a Close', closeCode)
+      return new WebSocketError('no-close', 'the connection ended without a Close frame', closeCode)
     default: {
       const reasonSuffix = reason === '' ? '' : `: ${reason}`
       return new WebSocketError(
         'peer-closed',
-        `the peer closed with ${closeCode}${reasonSuffix}`,
+        `the peer closed the WebSocket with code ${closeCode}${reasonSuffix}`,
         closeCode,
       )
     }

@@ -41,11 +41,11 @@ test('frameMessage: without a mask, neither copies nor modifies the chunks', () 
   expect(pieces[1]).toEqual(pattern(70_000))
 })
 
-test('frameMessage: throws on a message without headroom', () => {
+test('frameMessage: throws if a message has no space reserved for the frame header', () => {
   expect(() => frameMessage([new Uint8Array(3)], 3, undefined)).toThrow('headroom')
 })
 
-test('controlFrame: writes one frame of at most 125 bytes', () => {
+test('controlFrame: writes one frame with a payload of at most 125 bytes', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 125 }), mask, (payload, key) => {
       const decoded = decodeRaw(controlFrame(OP.pong, payload, key))
@@ -53,10 +53,10 @@ test('controlFrame: writes one frame of at most 125 bytes', () => {
       expect(decoded?.frame.payload).toEqual(payload)
     }),
   )
-  expect(() => controlFrame(OP.ping, pattern(126), undefined)).toThrow('short')
+  expect(() => controlFrame(OP.ping, pattern(126), undefined)).toThrow('payload is too long')
 })
 
-test('encodeClosePayload: encodes the close code, or nothing if there is none', () => {
+test('encodeClosePayload: encodes the close code, and returns an empty payload without a code', () => {
   expect([...encodeClosePayload(1002)]).toEqual([3, 234])
   expect([...encodeClosePayload(CloseCode.noStatus)]).toEqual([])
 })

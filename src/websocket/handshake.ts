@@ -4,10 +4,13 @@ import type { IncomingHttpHeaders } from 'node:http'
 /** The only WebSocket protocol version (RFC 6455 §4.1). */
 export const WEBSOCKET_VERSION = '13'
 
-/** Hashed with the key, to prove that the server read it (RFC 6455 §1.3). */
+/**
+ * The fixed GUID that is hashed with the client's key to compute Sec-WebSocket-Accept (RFC 6455
+ * §1.3).
+ */
 const GUID = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11'
 
-/** Sixteen bytes in base64. */
+/** Matches a Sec-WebSocket-Key: 16 bytes in base64. */
 const KEY = /^[+/0-9A-Za-z]{22}==$/
 
 /** Generates a `Sec-WebSocket-Key`. It is not secret, but must be new for every handshake. */

@@ -1,9 +1,12 @@
-/** Proxies close idle connections: nginx and AWS load balancers after 60 s, others after 30 s. */
+/**
+ * Idle time before a keep-alive ping is sent. nginx and AWS load balancers close idle connections
+ * after 60 s, and some proxies after 30 s.
+ */
 const IDLE_MS = 20_000
 
 /**
- * Pings pile up at a peer that is not reading, and would look like a flood once it resumes. This
- * many are enough to keep a connection open for more than two hours.
+ * Maximum number of unanswered pings. Pings queue up at a peer that is not reading, and would look
+ * like a flood when it resumes. This limit still keeps a connection open for more than two hours.
  */
 const UNANSWERED_MAX = 400
 

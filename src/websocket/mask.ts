@@ -49,7 +49,7 @@ function maskBytes(target: Uint8Array, start: number, end: number, mask: number)
   }
 }
 
-/** Unrolled to eight words per iteration, which doubles the speed. */
+/** Masks 32-bit words in place. The loop is unrolled eight times, which doubles its speed. */
 function maskWords(target: Int32Array, mask: number): void {
   const words = target
   const word = IS_LITTLE_ENDIAN ? swapBytes(mask) : mask

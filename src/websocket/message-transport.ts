@@ -1,8 +1,8 @@
 import type { Transport } from '../mux/transport.ts'
 
 /**
- * A WebSocket that carries a single TCP connection. There is no flow control layer on top, so it
- * must apply backpressure itself, and its close code tells how the connection ended.
+ * A WebSocket that carries a single TCP connection. There is no flow control layer above it, so the
+ * transport applies backpressure itself. The close code indicates how the TCP connection ended.
  */
 export interface MessageTransport extends Transport {
   /**
@@ -14,6 +14,9 @@ export interface MessageTransport extends Transport {
   enableIdlePings?(): void
   /** Closes with this code (default: normal) after all bytes were sent. */
   close(closeCode?: number): void
-  /** Closes normally, with a long timeout for a peer that reads slowly. Timing out is an error. */
+  /**
+   * Closes normally, with a long timeout so that a slow peer can read all pending data. A timeout
+   * is reported as an error.
+   */
   closeAfterDelivery(): void
 }

@@ -62,7 +62,7 @@ function streamOf({ halfCloses = true } = {}) {
 const bytesOf = (text: string) => Buffer.from(text)
 const closed = (code: number) => closeError(code, '')
 
-test('WebSocketStream: closes after both directions ended separately', () => {
+test('WebSocketStream: closes once both sides have half-closed', () => {
   const { stream, heard, peer, sent } = streamOf()
   stream.write(bytesOf('ours'))
   stream.end()
@@ -85,7 +85,8 @@ test('WebSocketStream: the peer may half-close first', () => {
 })
 
 test.each([RESET_CODE, CloseCode.normal, CloseCode.goingAway, CloseCode.abnormal])(
-  'WebSocketStream: a Close %i before both directions ended is a reset',
+  'WebSocketStream: a Close frame with code %i is treated as a reset unless both directions ' +
+    'have ended',
   (code) => {
     for (const hasEnded of [false, true]) {
       const { stream, heard, peer } = streamOf()
@@ -107,7 +108,7 @@ test.each([CloseCode.normal, CloseCode.abnormal])(
   },
 )
 
-test('WebSocketStream: without half-close, `end` closes, and empty messages are ignored', () => {
+test('WebSocketStream: without half-close, end() closes the connection, and empty messages are ignored', () => {
   const { stream, heard, peer, sent } = streamOf({ halfCloses: false })
   peer.emptyMessage?.()
   stream.end()
@@ -125,7 +126,7 @@ test('WebSocketStream: without half-close, nothing is sent after the peer’s Cl
   expect(sent).toEqual([])
 })
 
-test('WebSocketStream: `reset` closes with its own code and calls no handler', () => {
+test('WebSocketStream: reset() closes with a dedicated close code and calls no handler', () => {
   const { stream, heard, peer, sent } = streamOf()
   stream.reset()
   stream.write(bytesOf('unsaid'))

@@ -18,7 +18,7 @@ const BACKLOG_BYTES_MAX = 128 * 1024
 /** Payloads of at least this size are not copied, because an extra iovec is cheaper. */
 const BY_REFERENCE_BYTES = 16 * 1024
 
-/** Larger writes are split. All implementations accept messages of this size. */
+/** Maximum size of an outgoing message, which all peers accept. Larger writes are split. */
 const MESSAGE_BYTES = 256 * 1024
 
 export interface WebSocketStreamOptions {
@@ -57,7 +57,7 @@ export class WebSocketStream implements Stream, TransportHandler {
   private localEnded = false
   private remoteEnded = false
   private isReset = false
-  /** A `write` returned false, and `drain` has not followed yet. */
+  /** Whether a `write` returned false and the handler has not received `drain` yet. */
   private needsDrain = false
 
   /** No data is delivered until the first `attach`. */
@@ -97,7 +97,7 @@ export class WebSocketStream implements Stream, TransportHandler {
   }
 
   flushOpen(): void {
-    // The handshake opened the stream.
+    // No-op: the WebSocket handshake already opened the stream.
   }
 
   write(bytes: Uint8Array): boolean {
@@ -122,7 +122,10 @@ export class WebSocketStream implements Stream, TransportHandler {
     if (this.remoteEnded || !this.halfCloses) this.transport.closeAfterDelivery()
   }
 
-  /** With half-close, the peer receives our FIN before the reset. */
+  /**
+   * Ends and then resets the stream. If half-close is supported, the peer receives the FIN before
+   * the reset.
+   */
   finish(): void {
     this.end()
     this.reset()
@@ -134,13 +137,15 @@ export class WebSocketStream implements Stream, TransportHandler {
     this.transport.close(RESET_CODE)
   }
 
-  /** Same as `reset`, because a WebSocket cannot signal the difference. */
+  /**
+   * Declines the stream by resetting it, because a WebSocket has no separate signal for declining.
+   */
   decline(): void {
     this.reset()
   }
 
   confirm(): void {
-    // The handshake's 101 is the confirmation.
+    // No-op: the handshake's 101 response already confirmed the stream.
   }
 
   consumed(byteCount: number): void {
@@ -180,7 +185,7 @@ export class WebSocketStream implements Stream, TransportHandler {
     if (isFlood(cause)) this.flooded?.()
     this.onClosed?.(this.isCleanEnd(cause) ? undefined : cause)
     if (this.isClosed) return
-    if (!this.isCleanEnd(cause)) return this.abort(cause ?? new Error('closed before its end'))
+    if (!this.isCleanEnd(cause)) return this.abort(cause ?? new Error('the WebSocket closed before the end of the stream'))
     if (!this.remoteEnded) this.peerFinished()
     if (this.isClosed) return
     this.isReset = true
@@ -188,9 +193,9 @@ export class WebSocketStream implements Stream, TransportHandler {
   }
 
   /**
-   * Whether the WebSocket's close counts as a clean end of the stream. With half-close it never
-   * does, since both directions end explicitly first. The Go Piko sends no Close frame and just
-   * closes the connection, which ends both directions.
+   * Whether the WebSocket's close is a clean end of the stream. It never is if half-close is
+   * supported, because both directions must end explicitly first. The Go Piko closes the connection
+   * without a Close frame, which counts as a clean end.
    */
   private isCleanEnd(cause: Error | undefined): boolean {
     if (this.halfCloses) return false
@@ -204,7 +209,7 @@ export class WebSocketStream implements Stream, TransportHandler {
 
   private failDataAfterEnd(): void {
     this.transport.close(CloseCode.protocolError)
-    this.abort(new Error('the peer sent data after its end'))
+    this.abort(new Error('the peer sent data after half-closing the stream'))
   }
 
   private abort(cause: Error): void {

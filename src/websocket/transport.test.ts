@@ -76,7 +76,7 @@ const FLOODS: readonly Flood[] = [
 ]
 
 describe.each(['server', 'client'] as const)('WebSocketTransport as a %s', (role) => {
-  test.each(FLOODS)('accepts $name up to the limit and rejects one more', (flood) => {
+  test.each(FLOODS)('accepts $name up to the per-second limit and closes the connection above it', (flood) => {
     const { kind, frames, first } = flood
     const { socket, receive, ends } = start(role)
     if (first !== undefined) receive([first])
@@ -101,7 +101,7 @@ describe.each(['server', 'client'] as const)('WebSocketTransport as a %s', (role
     expect(ends()).toEqual([])
   })
 
-  test('delivers nothing after a flood', () => {
+  test('delivers no further messages after detecting a flood', () => {
     const { told, receive } = start(role)
     const pongs = Array.from({ length: FLOOD_LIMITS.ping + 1 }, () => {
       return { opcode: OP.pong, payload: NONE }
@@ -110,7 +110,7 @@ describe.each(['server', 'client'] as const)('WebSocketTransport as a %s', (role
     expect(told).toEqual(['closed: too many pings and pongs within a second'])
   })
 
-  test('applies the same limit while it closes', () => {
+  test('enforces the frame rate limit during the closing handshake', () => {
     const { socket, transport, receive } = start(role)
     transport.close()
     receive([{ opcode: OP.pong, payload: NONE }], FLOOD_LIMITS.ping)
@@ -119,7 +119,7 @@ describe.each(['server', 'client'] as const)('WebSocketTransport as a %s', (role
     expect(socket.destroyed).toBe(true)
   })
 
-  test('accepts one Close and nothing after it', () => {
+  test('processes the first Close frame and ignores all later frames', () => {
     const { told, receive } = start(role)
     receive([{ opcode: OP.close, payload: closeBody(1000) }], 5_000)
     expect(told).toEqual(['closed: undefined'])
@@ -152,7 +152,7 @@ test('FrameRateLimiter: a slow series of frames never reaches the limit', () => 
   }
 })
 
-test('FrameRateLimiter: each kind has its own limit', () => {
+test('FrameRateLimiter: each frame kind has its own rate limit', () => {
   const frames = new FrameRateLimiter(() => 0)
   admitted(frames)
   expect(frames.admits('ping')).toBe(false)

@@ -22,9 +22,9 @@ const PONGS_MAX = 16
 export const LINGER_MS = 2_000
 
 /**
- * The longer timeout for `closeAfterDelivery`. The peer sees the Close only after reading all
- * earlier data, at its own reader's pace. A socket destroyed before then would answer the peer's
- * next ping with RST, which discards the data still in kernel buffers.
+ * The close timeout for `closeAfterDelivery`. It is long because a slow peer sees the Close frame
+ * only after reading all earlier data. If the socket were destroyed sooner, the peer's next ping
+ * would trigger an RST and discard the data still in kernel buffers.
  */
 export const DELIVERY_TIMEOUT_MS = 300_000
 
@@ -57,7 +57,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   private readonly decoder: WebSocketDecoder
   private readonly quota: LoopQuota | undefined
   private readonly masks: MaskKeys | undefined
-  /** Cleared once the handler has been notified of the close. */
+  /** The transport's event handler. Cleared once it has been notified of the close. */
   private handler: TransportHandler | undefined
   private state: 'open' | 'closing' | 'ending' = 'open'
   private failure: Error | undefined
@@ -66,7 +66,10 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   private readonly pongs: Uint8Array[] = []
   /** Created lazily, because most connections never receive an empty or control frame. */
   private frameLimiter: FrameRateLimiter | undefined
-  /** Only used when carrying a TCP connection. A tunnel session has its own pings. */
+  /**
+   * Sends keep-alive pings. Only used for a TCP connection, because a tunnel session sends its own
+   * pings.
+   */
   private idlePinger: IdlePinger | undefined
   private lingerTimer: NodeJS.Timeout | undefined
   private lingeringBytes = 0
@@ -167,7 +170,8 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
   }
 
   /**
-   * Final fragments are not rate-limited, because some peers end every message with an empty one.
+   * Handles an empty fragment. Final fragments are not rate-limited, because some peers end every
+   * message with an empty fragment.
    */
   emptyFragment(isLast: boolean): void {
     if (!isLast) this.checkFloodLimit('idleShortRead', 'empty frames')
@@ -197,7 +201,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
 
   private readonly onData = (chunk: Buffer): void => {
     this.decoder.push(chunk)
-    // If data is unsent, pongs wait for the next message or until the socket drains.
+    // Under backpressure, pongs are deferred until the next message is sent or the socket drains.
     if (this.pongs.length > 0 && this.socket.writableLength === 0) this.flushPongs()
   }
 
@@ -263,7 +267,7 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
     const isDelivering = this.isDelivering && this.state === 'closing'
     const drop = (): void => {
       if (this.socket.writableLength < this.lingeringBytes) return this.linger()
-      if (isDelivering) this.failure ??= new Error('the peer did not take the last bytes')
+      if (isDelivering) this.failure ??= new Error('timed out waiting for the peer to read the remaining data')
       this.socket.destroy()
     }
     this.lingerTimer = setTimeout(drop, isDelivering ? DELIVERY_TIMEOUT_MS : LINGER_MS)
@@ -301,7 +305,10 @@ export class WebSocketTransport implements MessageTransport, WebSocketHandler {
 export class FrameRateLimiter {
   private readonly guard = new FloodGuard()
   private readonly now: () => number
-  /** Counts how often a limit was reached. The first time in each window resets the limits. */
+  /**
+   * Counts how often a frame limit was reached in the current one-second window. The first hit only
+   * resets the frame counters; a second hit exceeds the rate limit.
+   */
   private readonly limitHits = new WindowCounter()
 
   /** `now` is a monotonic clock in milliseconds. */

@@ -5,5 +5,8 @@ export function getContainerMemory(): number {
   return bytes === undefined || bytes === 0 ? Infinity : bytes
 }
 
-/** The default fraction of a container's memory reserved for buffers. Processes get the rest. */
+/**
+ * The default fraction of a container's memory that is reserved for stream buffers. The rest is
+ * left for the processes themselves.
+ */
 export const BUFFER_FRACTION = 1 / 4

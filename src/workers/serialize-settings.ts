@@ -19,7 +19,7 @@ export function serializeSettings<Config extends object>(config: Config): Config
   }) as Config
 }
 
-/** Reverses `serializeSettings`. */
+/** Restores the secrets in settings that `serializeSettings` converted to plain data. */
 export function deserializeSettings<Config extends object>(config: Config): Config {
   return deepMap(config, (value) => {
     if (!('secretText' in value)) return undefined

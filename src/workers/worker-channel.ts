@@ -34,7 +34,9 @@ type Result<Method> = Method extends (body: never) => infer Value ? Awaited<Valu
 interface Request {
   readonly call: string
   readonly body?: unknown
-  /** Correlates the response. Omitted if no response is expected. */
+  /**
+   * The request ID, which matches the response to this request. Omitted if no response is expected.
+   */
   readonly id?: number
 }
 
@@ -84,12 +86,18 @@ export class WorkerChannel<Remote extends Api<Remote>, Local extends Api<Local>>
     if (!this.isClosed) this.port.send({ call: '', id: ++this.lastId } satisfies Request)
   }
 
-  /** Resolves once the other process has read all earlier messages. Rejects like `request`. */
+  /**
+   * Resolves once the other process has read all earlier messages. Rejects with a WorkerError if it
+   * has exited.
+   */
   async roundTrip(): Promise<void> {
     await this.request('' as keyof Remote & string, undefined as never)
   }
 
-  /** Calls a remote method and returns its result. Rejects with a WorkerError, also on timeout. */
+  /**
+   * Calls a remote method and returns its result. Rejects with a WorkerError if the call fails or
+   * times out.
+   */
   async request<Name extends keyof Remote & string>(
     call: Name,
     body: Body<Remote[Name]>,

@@ -12,7 +12,7 @@ import {
 const root = section({ workers: workerCountField({ default: 1, help: 'Processes.' }) })
 const settingOf = (...argv: string[]) => loadConfig(root, { argv }).workers
 
-test('workers: defaults to one, and accepts a number or auto for one per core', () => {
+test('workers: defaults to 1, and accepts a number or "auto" for one worker per core', () => {
   expect(resolveWorkerCount(settingOf())).toBe(1)
   expect(resolveWorkerCount(settingOf('--workers=3'))).toBe(3)
   expect(resolveWorkerCount(settingOf('--workers=auto'))).toBeGreaterThanOrEqual(1)
@@ -50,7 +50,7 @@ test.each([
   expect(maxWorkersForMemory(mib * 2 ** 20)).toBe(count)
 })
 
-test('workers: in a small container, auto resolves to one and an explicit number is unchanged', () => {
+test('workers: in a small container, "auto" resolves to 1 and an explicit number is unchanged', () => {
   const memory = vi.spyOn(process, 'constrainedMemory').mockReturnValue(256 * 2 ** 20)
   onTestFinished(() => memory.mockRestore())
   expect(resolveWorkerCount(settingOf('--workers=auto'))).toBe(1)

@@ -22,7 +22,7 @@ export function workerCountField(
 ): Field<number> {
   const kind: FieldKind<number> = {
     type: 'integer',
-    allowed: `a whole number from 1 to ${COUNT_MAX}, or auto`,
+    allowed: `an integer from 1 to ${COUNT_MAX}, or auto`,
     empty: 1,
     json: {
       anyOf: [{ type: 'integer', minimum: 1, maximum: COUNT_MAX }, { const: 'auto' }],
@@ -31,7 +31,7 @@ export function workerCountField(
       if (text === 'auto') return { value: AUTO }
       const value = /^\d+$/.test(text) ? Number(text) : Number.NaN
       if (value >= 1 && value <= COUNT_MAX) return { value }
-      return { refused: `${name} is not a whole number from 1 to ${COUNT_MAX}, or auto` }
+      return { refused: `${name} must be an integer from 1 to ${COUNT_MAX}, or auto` }
     },
     format: (value) => (value === AUTO ? 'auto' : value),
   }
@@ -45,7 +45,10 @@ export function resolveWorkerCount(setting: number): number {
   return Math.min(cores, maxWorkersForMemory(getContainerMemory()))
 }
 
-/** Returns how many workers fit in memory, after the buffers and the primary process. */
+/**
+ * Returns how many workers fit in `memoryBytes`, after reserving memory for stream buffers and the
+ * primary process.
+ */
 export function maxWorkersForMemory(memoryBytes: number): number {
   return Math.max(1, Math.floor((memoryBytes * (1 - BUFFER_FRACTION)) / PROCESS_BYTES) - 1)
 }
@@ -55,7 +58,7 @@ export function usableCores(cores: number, quota: number | undefined): number {
   return Math.max(1, Math.min(cores, Math.ceil(quota ?? cores), COUNT_MAX))
 }
 
-/** Reads the cgroup v2 or v1 CPU limit, from the paths at which containers see it. */
+/** Reads the CPU limit, in cores, from the cgroup v2 or v1 files mounted in a container. */
 function readCpuQuota(): number | undefined {
   return (
     parseCpuMax(readFileOrEmpty('/sys/fs/cgroup/cpu.max')) ??

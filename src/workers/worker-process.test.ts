@@ -31,12 +31,12 @@ function frozenAtMs({
   return undefined
 }
 
-test('WorkerWatchdog: a worker that sends nothing for 8 s is frozen', () => {
+test('WorkerWatchdog: a worker that sends nothing for 8 s is considered hung', () => {
   expect(frozenAtMs({})).toBe(8_000)
   expect(frozenAtMs({ isHeard: (nowMs) => nowMs % 8_000 === 0 })).toBeUndefined()
 })
 
-test('WorkerWatchdog: a worker that is waiting for a CPU is not frozen', () => {
+test('WorkerWatchdog: a worker that is waiting for CPU time is not considered hung', () => {
   expect(frozenAtMs({ queuedShare: 0.99 })).toBeUndefined()
   // A busy-looping worker is frozen once it has had enough CPU time.
   expect(frozenAtMs({ queuedShare: 0.5 })).toBe(15_500)

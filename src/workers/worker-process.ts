@@ -18,8 +18,8 @@ export interface WorkerExit {
 }
 
 /**
- * A worker child process and its RPC channel. A frozen worker is killed and then treated like one
- * that crashed.
+ * A worker child process and its RPC channel. An unresponsive worker is killed and then treated as
+ * crashed.
  */
 export class WorkerProcess<Remote extends Api<Remote>, Local extends Api<Local>> {
   readonly channel: WorkerChannel<Remote, Local>
@@ -144,22 +144,29 @@ export class LineBuffer {
 /** How often a worker is pinged and checked for responsiveness. */
 export const PING_INTERVAL_MS = 500
 
-/** A worker that has been able to run for this long without sending anything is frozen. */
+/**
+ * A worker is considered hung if it sends no message for this long, not counting time spent waiting
+ * for a CPU.
+ */
 const FROZEN_MS = 8_000
 
-/** The limit before a worker's first message, since loading the program from disk may be slow. */
+/**
+ * The hang timeout before a worker's first message. It is longer because loading the program from
+ * disk may be slow.
+ */
 const FROZEN_AT_START_MS = 60_000
 
 /**
- * Detects a frozen worker. It counts only time in which the worker could have responded, excluding
- * time that the worker waited for a CPU or that the watching process was itself paused.
+ * Detects a hung worker. It counts only time in which the worker could have responded. Time that
+ * the worker spent waiting for a CPU, or that this process was itself paused, is excluded.
  */
 export class WorkerWatchdog {
   private limitMs = FROZEN_AT_START_MS
   private silentMs = 0
   private checkedAtMs: number
   /**
-   * The run queue time when the silence began. Undefined until the second check after a message.
+   * The worker's total CPU run queue time when it stopped responding. Undefined while it is
+   * responsive.
    */
   private firstQueuedMs: number | undefined
   private hasNewMessage = false
@@ -174,7 +181,10 @@ export class WorkerWatchdog {
     this.limitMs = FROZEN_MS
   }
 
-  /** Called every PING_INTERVAL_MS. `queuedMs` returns the worker's total run queue time. */
+  /**
+   * Returns true if the worker is hung. Call it every PING_INTERVAL_MS. `getRunQueueMs` returns the
+   * worker's total CPU run queue time.
+   */
   isFrozen(nowMs: number, queuedMs: () => number): boolean {
     const elapsedMs = Math.min(nowMs - this.checkedAtMs, 2 * PING_INTERVAL_MS)
     this.checkedAtMs = nowMs

@@ -18,7 +18,8 @@ export class WorkerSupervisor {
   }
 
   /**
-   * Handles a worker's death: calls `restart` after a backoff, unless too many workers have died.
+   * Handles a worker crash. Calls `restart` after a backoff, unless the workers are in a crash
+   * loop.
    */
   onWorkerDied(worker: string | number, exit: WorkerExit, restart: () => void): void {
     this.logger.error('worker died', { worker, ...exit })
@@ -28,18 +29,23 @@ export class WorkerSupervisor {
   }
 }
 
-/** This many deaths within the window count as a crash loop, which stops the program. */
+/**
+ * Number of worker crashes within WINDOW_MS that counts as a crash loop, which stops the program.
+ */
 const DEATHS_MAX = 5
 const WINDOW_MS = 60_000
 
-/** Delay before the first restart. Doubles with each further death within the window. */
+/** Delay before the first restart. It doubles with each additional crash within WINDOW_MS. */
 const FIRST_DELAY_MS = 50
 
 /** Computes the backoff for restarting workers. */
 export class RestartBackoff {
   private deathTimesMs: readonly number[] = []
 
-  /** Records a death. Returns the delay before the restart, or undefined to give up. */
+  /**
+   * Records a worker crash. Returns the delay before the restart, or undefined if a crash loop was
+   * detected.
+   */
   nextDelayMs(nowMs: number): number | undefined {
     this.deathTimesMs = [...this.deathTimesMs.filter((timeMs) => timeMs > nowMs - WINDOW_MS), nowMs]
     const count = this.deathTimesMs.length

@@ -1,6 +1,6 @@
 /** A stream that is waiting to send its SYN. */
 export interface Opener {
-  /** Called when a slot is free. The stream should claim it immediately. */
+  /** Called when the SYN backlog has a free slot. The stream should claim the slot immediately. */
   openNow(): void
 }
 

@@ -11,8 +11,8 @@ export interface SessionConfig {
   /** Whether the peer may open streams. If not, each of its SYNs gets RST. */
   readonly acceptStreams: boolean
   /**
-   * Whether the peer opens and resets streams on behalf of clients, as a node does. If so, its
-   * cancelled and refused streams never count as a flood.
+   * Whether the peer opens and resets streams on behalf of clients, as a node does. If true,
+   * cancelled and refused streams do not count towards the flood limits.
    */
   readonly peerOpensForClients?: boolean
   /** Maximum size that a stream's receive window can grow to. At least INITIAL_WINDOW_BYTES. */
@@ -24,44 +24,58 @@ export interface SessionConfig {
   /** Maximum number of open streams, whichever side opened them. */
   readonly streamsMax: number
   /**
-   * The highest ID that `open` uses, so that the session is replaced long before IDs run out at
-   * 2^32 − 2. Half of the range lasts for days at thousands of streams per second.
+   * The highest stream ID that `open` uses. It is half of the ID space, so that the session is
+   * replaced long before IDs run out at 2^32 − 2. That still lasts for days at thousands of streams
+   * per second.
    */
   readonly streamIdMax: number
-  /** Maximum received but unconsumed bytes across all streams. Beyond it, streams are evicted. */
+  /**
+   * Maximum number of received but unconsumed bytes across all streams. Above this limit, streams
+   * are reset.
+   */
   readonly heldBytesMax: number
-  /** A description of `heldBytesMax`, which both peers log when it is exceeded. */
+  /**
+   * A human-readable name for `bufferedBytesMax`, which both peers log when the limit is exceeded.
+   */
   readonly heldBytesName: string
   /** A limit on received but unconsumed bytes that is shared with other sessions. */
   readonly budget?: ReceiveBudget | undefined
   /**
-   * Maximum number of unacknowledged SYNs. Further streams wait. Go peers reset streams beyond 256.
+   * Maximum number of unacknowledged SYNs. Additional streams are queued, because Go peers reset
+   * streams beyond their accept backlog of 256.
    */
   readonly unackedMax: number
-  /** How long the peer may send nothing before it is pinged. */
+  /** Idle time before a keep-alive ping is sent. */
   readonly keepAliveIntervalMs: number
   /**
-   * How long after a ping the peer may send nothing before the session is silent (unresponsive).
+   * Time to wait for any data after a keep-alive ping before the peer is considered unresponsive.
    */
   readonly keepAliveTimeoutMs: number
-  /** How long a silent session keeps its streams. With 0, it closes immediately. */
+  /**
+   * How long the session keeps its streams open while the peer is unresponsive. With 0, it closes
+   * immediately.
+   */
   readonly outageTimeoutMs: number
   /** Extends the keep-alive interval and timeout during overload. Shared by a process's tunnels. */
   readonly overload?: OverloadDetector
   /** If set, pings measure the RTT at the start of the session and at least this often. */
   readonly rttIntervalMs?: number
   /**
-   * Timeout from the first send attempt to the peer's ACK, including the wait for a backlog slot.
+   * Timeout for opening a stream, from the first send attempt to the peer's ACK. It includes time
+   * queued behind other unacknowledged SYNs.
    */
   readonly openTimeoutMs: number
   /** Idle timeout for a stream after this side has sent FIN. */
   readonly halfCloseTimeoutMs: number
   /**
-   * Idle timeout after `finish`. It gives a peer that does not support `ended` time to deliver the
-   * bytes it has received.
+   * Idle timeout for a stream after `finish`. It gives a peer that does not support graceful close
+   * (ResetReason.ended) time to deliver the bytes it has received.
    */
   readonly finishTimeoutMs: number
-  /** Whether the peer distinguishes `finish` from a reset (ResetReason.ended). */
+  /**
+   * Whether the peer supports ResetReason.ended, which distinguishes a graceful close from an
+   * abort.
+   */
   readonly peerReadsEnded?: boolean
   /**
    * Whether the peer keeps reading after it sends FIN, which is the default. The Go Piko closes
@@ -76,7 +90,7 @@ export interface SessionConfig {
   readonly writeStallTimeoutMs: number
 }
 
-/** Defaults for all settings except the two that depend on the program. */
+/** Defaults for all session settings except `role` and `acceptStreams`. */
 export const DEFAULT_SESSION_CONFIG: Omit<SessionConfig, 'role' | 'acceptStreams'> = {
   windowBytesMax: 16 * 1024 * 1024,
   initialFlightBytes: INITIAL_FLIGHT_BYTES,
@@ -95,15 +109,16 @@ export const DEFAULT_SESSION_CONFIG: Omit<SessionConfig, 'role' | 'acceptStreams
 }
 
 /**
- * TCP backs off exponentially, so a connection can stay silent twice as long as the outage itself.
+ * Default and maximum outage timeout. They are generous because TCP retransmissions back off
+ * exponentially, so a connection can stall for twice as long as the outage itself.
  */
 export const OUTAGE_TIMEOUT_MS = { default: 120_000, max: 900_000 } as const
 
 /**
- * Faster keep-alive settings for this project's nodes and agents. A dead peer is detected within
- * ten seconds, allowing for one-second ticks. The listener pings first, so a node with ten thousand
- * listeners rarely has to. Go Piko agents get the slower defaults above: they may exit when a
- * tunnel closes, so it must survive a short outage.
+ * Faster keep-alive settings, used unless the peer is a Go Piko agent. A dead peer is detected
+ * within ten seconds, allowing for one-second ticks. The listener pings first, so a node with ten
+ * thousand listeners rarely has to. Go Piko agents get the slower defaults above: they may exit
+ * when a tunnel closes, so it must survive a short outage.
  */
 export const FAST_KEEP_ALIVE = {
   listener: { keepAliveIntervalMs: 5_000, keepAliveTimeoutMs: 3_000, rttIntervalMs: 15_000 },

@@ -46,7 +46,7 @@ function opener() {
   return { accepted, heard, sent, open, peer }
 }
 
-test('Session: RST with length 1 before any data means declined', () => {
+test('Session: RST with length 1 before any data is reported as "declined"', () => {
   const { heard, open, peer } = opener()
   const { id } = open()
   peer(TypeAndFlags.ack, id, 0)
@@ -54,13 +54,13 @@ test('Session: RST with length 1 before any data means declined', () => {
   expect(heard).toEqual(['a stream is declined', 'declined'])
 })
 
-test('Session: RST before an ACK means refused, whatever its length', () => {
+test('Session: RST before an ACK is reported as "refused", regardless of its length field', () => {
   const { heard, open, peer } = opener()
   peer(TypeAndFlags.rst, open().id, 1)
   expect(heard.at(-1)).toBe('refused')
 })
 
-test('Session: RST with length 1 after data is a plain reset', () => {
+test('Session: RST with length 1 after data is reported as a plain reset', () => {
   const { heard, open, peer } = opener()
   const { id } = open()
   peer(0, id, 4, 4)
@@ -76,7 +76,7 @@ test('Session: the length of a data frame with RST is not read as a reset reason
   expect(heard).toEqual(['reset'])
 })
 
-test('Session: decline sends one RST', () => {
+test('Session: declining a stream sends exactly one RST', () => {
   const { accepted, sent, peer } = opener()
   peer(TypeAndFlags.syn, 1, 0)
   accepted[0]?.decline()

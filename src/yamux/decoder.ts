@@ -21,7 +21,9 @@ export type DecodedPart = 'frame' | 'payload' | 'starved'
  * The decoder accepts any version and type. The session validates them.
  */
 export class FrameDecoder {
-  /** The most recent header. Valid from a `frame` result until the next one. */
+  /**
+   * Fields of the most recently decoded frame header. Valid until `next` returns another `frame`.
+   */
   typeAndFlags = 0
   streamId = 0
   length = 0
@@ -40,7 +42,7 @@ export class FrameDecoder {
   push(bytes: Uint8Array): void {
     assert(
       this.offset === this.chunk.length,
-      'the previous chunk is fully decoded before the next is pushed',
+      'the previous chunk must be fully decoded before the next is pushed',
     )
     this.chunk = bytes
     this.offset = 0

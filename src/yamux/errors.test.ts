@@ -4,7 +4,7 @@ import type { YamuxErrorCode } from './errors.ts'
 
 const codes = Object.keys(YAMUX_ERRORS) as YamuxErrorCode[]
 
-test('toGoAwayCode: only session errors have a code, and it is never `normal`', () => {
+test('toGoAwayCode: only session-level errors map to a GoAway code, and never to `normal`', () => {
   const told = codes.filter((code) => toGoAwayCode(new YamuxError(code)) !== undefined)
   expect(told).toEqual(['protocol', 'flood', 'keep-alive-timeout'])
   for (const code of told) {
@@ -13,7 +13,7 @@ test('toGoAwayCode: only session errors have a code, and it is never `normal`', 
   }
 })
 
-test("YamuxError: defaults to its code's message", () => {
+test('YamuxError: uses the default message for its error code', () => {
   const cause = new Error('EPIPE')
   expect(new YamuxError('refused').message).toBe('the peer did not accept the stream')
   const error = new YamuxError('connection-lost', 'socket gone', { cause })

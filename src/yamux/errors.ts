@@ -20,7 +20,8 @@ export const YAMUX_ERRORS = {
   forbidden: { ends: 'stream', text: 'the peer does not allow the stream' },
   reset: { ends: 'stream', text: 'the peer reset the stream' },
   /**
-   * Both directions closed cleanly. All of the peer's bytes have arrived, and it accepts no more.
+   * The peer closed both directions gracefully. All of its bytes have arrived, and it accepts no
+   * more.
    */
   ended: { ends: 'stream', text: 'the peer ended both directions of the stream' },
   'open-timeout': { ends: 'stream', text: 'the peer did not acknowledge the stream in time' },
@@ -52,9 +53,12 @@ interface YamuxErrorOptions extends ErrorOptions {
 /** The abnormal end of a stream or session. Distinguish errors by `code`. */
 export class YamuxError extends CodedError<YamuxErrorCode> {
   override readonly name = 'YamuxError'
-  /** For `reset`: the HTTP/2 error code that caused it. See `Stream.reset`. */
+  /** For the code `reset`: the HTTP/2 error code that caused the reset. See `Stream.reset`. */
   readonly resetCode: number | undefined
-  /** For `held-too-much` and `budget-spent`: the client that the bytes were charged to, or ''. */
+  /**
+   * For the buffer limit errors (`held-too-much` and `budget-spent`): the client whose bytes
+   * exceeded the limit, or ''.
+   */
   readonly client: string
 
   /** `message` defaults to the code's message in YAMUX_ERRORS. */

@@ -52,7 +52,7 @@ describe.each(GRID)('FlightLimit: at $kbits kbit/s and $rttMs ms', (shape) => {
   })
 })
 
-test.each([false, true])('FlightLimit: adapts when the link changes (Go-like: %s)', (goLike) => {
+test.each([false, true])('FlightLimit: the in-flight byte limit adapts when the link changes (Go-like peer: %s)', (goLike) => {
   const link = new SimulatedLink({ kbits: 20_000, rttMs: 40, goLike })
   for (let i = 0; i < 8; i++) link.node.pour()
   link.run(5_000)
@@ -126,7 +126,7 @@ describe.each([
   { kbits: 10_000, queueMs: 500 },
   { kbits: 4_000, queueMs: 1_000 },
 ])('FlightLimit: with cross traffic in a queue of $queueMs ms', (shape) => {
-  test.each([false, true])("keeps TCP's congestion window full (Go-like: %s)", (goLike) => {
+  test.each([false, true])("keeps TCP's congestion window full (Go-like peer: %s)", (goLike) => {
     const link = new SimulatedLink({ ...shape, rttMs: 30, tcp: 'cubic', goLike })
     new TcpFlow(link.node, link.agent, 'cubic').write(Infinity)
     link.run(4_000)
@@ -153,7 +153,7 @@ test.each([
   expect(requestMs).toBeLessThan(shape.rttMs + 60)
 })
 
-test('FlightLimit: the queue becomes short again after cross traffic stops', () => {
+test("FlightLimit: the link's queue becomes short again after cross traffic stops", () => {
   const link = new SimulatedLink({ kbits: 4_000, rttMs: 30, queueMs: 1_000, tcp: 'cubic' })
   new TcpFlow(link.node, link.agent, 'cubic').write(10_000_000)
   link.run(3_000)

@@ -12,7 +12,10 @@ const LIMIT_BYTES_MAX = 64 * 1024 * 1024
 
 const MARKERS_PER_LIMIT = 4
 
-/** A frame is at most an eighth of the limit, so that streams interleave finely on a slow link. */
+/**
+ * Limits a frame to this fraction (1/8) of the in-flight limit, so that streams interleave finely
+ * on a slow link.
+ */
 const FRAMES_PER_LIMIT = 8
 const FRAME_BYTES_MAX = 65_536
 
@@ -20,33 +23,44 @@ const FRAME_BYTES_MAX = 65_536
 const TARGET_DELAY_MS_MIN = 50
 
 /**
- * The interval between markers on a link that is not saturated. More frequent markers show that the
- * limit is needlessly small. Even with a large limit they are sent this often, in case the link has
- * slowed down.
+ * Interval between markers (pings that measure delivery) on a link that is not saturated. If
+ * markers are due more often, the in-flight limit is too small. They are sent at least this often
+ * even with a large limit, in case the link has slowed down.
  */
 const MARKER_INTERVAL_MS = 100
 
 /**
- * A token bucket for markers. Even with `markIfDue`'s exceptions, they stay below 100 per second.
+ * Token bucket that rate-limits marker pings. Including the exceptions in `markIfDue`, the rate
+ * stays below 100 per second.
  */
 const MARKERS_PER_SECOND = 70
 const MARKER_BURST = 12
 
-/** The base delay is stale once no sample has come close to it for this long and this many RTTs. */
+/**
+ * The base (minimum) delay is considered stale once no sample has come close to it for both this
+ * duration and this many RTTs.
+ */
 const BASE_AGE_MS = 10_000
 const BASE_AGE_ROUND_TRIPS = 32
 
-/** After receiving this much since its last ping, a side may need larger receive windows. */
+/**
+ * After receiving this many bytes since its last ping, the session measures the RTT again, because
+ * its receive windows may need to grow.
+ */
 const UNMEASURED_BYTES_MAX = INITIAL_WINDOW_BYTES / 2
 
-/** A snapshot of the sender's state when a ping was sent. */
+/**
+ * A marker is a ping that measures delivery. This is a snapshot of the sender's state when it was
+ * sent.
+ */
 interface Marker extends Departure {
   readonly flightBytes: number
   readonly limitBytes: number
   readonly receivedBytes: number
   readonly isDense: boolean
   /**
-   * True if sent after a drain. The first such ping, the probe, meets no queue from this session.
+   * True if the ping was sent after the send queue was drained. The first such ping measures the
+   * base delay.
    */
   readonly followsDrain: boolean
 }
@@ -54,7 +68,7 @@ interface Marker extends Departure {
 /** What FlightLimit needs from its session. */
 export interface FlightHost {
   readonly writer: FrameWriter
-  /** The timestamp passed in the most recent call from the session's host. */
+  /** The current time, as last passed in by the session's caller. */
   readonly nowMs: number
   clockMs(): number
 }
@@ -87,8 +101,9 @@ export class FlightLimit {
   private readonly host: FlightHost
   private limitBytes: number
   /**
-   * Peak usage of the limit since the base delay was measured. A limit that briefly doubles and
-   * falls back should not trigger a drain, which costs an RTT on a shared link.
+   * Peak bytes in flight since the base delay was last measured. A queue drain, which costs an RTT
+   * on a shared link, is triggered relative to this peak. A brief spike in the limit therefore does
+   * not trigger one.
    */
   private peakBytes = 0
   private markedBytes = 0
@@ -98,10 +113,17 @@ export class FlightLimit {
   private readonly recentQueueDelaysMs: number[] = []
   private tokens = MARKER_BURST
   private refilledAtMs = 0
-  /** `starting` lasts until a queue first forms. `probing` lasts from a drain's end to its pong. */
+  /**
+   * The congestion control phase. `starting` is like TCP slow start, and lasts until a queue first
+   * forms. `draining` empties the queue, and `probing` waits for the ping that then measures the
+   * base delay.
+   */
   private phase: 'starting' | 'steady' | 'draining' | 'probing' = 'starting'
   private drainsToBytes = 0
-  /** Each pong lets one frame through, so that sparse streams cannot starve bulk streams. */
+  /**
+   * Allows one frame beyond the limit after each pong, so that low-volume streams, which bypass the
+   * limit, cannot starve bulk streams.
+   */
   private hasFrameCredit = false
 
   /** An initial limit of `Infinity` disables limiting. */
@@ -123,10 +145,11 @@ export class FlightLimit {
   }
 
   /**
-   * The RTT that a receive window must cover, or 0 before the first pong. It includes this side's
-   * queue, where window updates wait. It excludes the peer's queue, which a larger window would
-   * only lengthen. However, a peer that limits its bytes in flight keeps that queue short, so any
-   * longer delay is attributed to the link.
+   * The RTT used to size receive windows, or 0 before the first pong.
+   *
+   * It includes this side's send queue, where window updates wait. It excludes the peer's send
+   * queue, which a larger window would only lengthen. A peer that limits its bytes in flight keeps
+   * that queue short, so any longer delay is attributed to the link.
    */
   get creditRttMs(): number {
     const { rttMs = 0, minRttMs, peerReportsClock } = this.pings
@@ -137,13 +160,16 @@ export class FlightLimit {
     )
   }
 
-  /** True if `creditRttMs` needs a new ping, in case the RTT has changed during a transfer. */
+  /** True if enough data has arrived since the last ping that the RTT should be measured again. */
   get isCreditRttStale(): boolean {
     const unmeasuredBytes = this.receivedBytes - this.markedReceivedBytes
     return this.pings.peerReportsClock && unmeasuredBytes >= UNMEASURED_BYTES_MAX
   }
 
-  /** Records a written frame. `isSparse` means that it bypassed the limit. */
+  /**
+   * Records a written frame. `isSparse` is true if it came from a low-volume stream and bypassed
+   * the in-flight limit.
+   */
   onSent(byteCount: number, isSparse: boolean): void {
     this.sentBytes += byteCount
     this.hasFrameCredit &&= isSparse
@@ -166,7 +192,7 @@ export class FlightLimit {
     )
   }
 
-  /** Handles a pong. */
+  /** Handles a pong: records the delivered bytes and adjusts the in-flight limit. */
   onPong(value: number, peerClockMs: number, nowMs: number): void {
     const roundTrip = this.pings.onPong(value, peerClockMs, nowMs)
     if (roundTrip === undefined || this.limitBytes === Infinity) return
@@ -185,7 +211,7 @@ export class FlightLimit {
 
   private adapt(roundTrip: RoundTrip<Marker>, nowMs: number): void {
     const { note: marker, rttMs } = roundTrip
-    // The next ping's pong may overtake the probe's, in which case it serves as the probe.
+    // Pongs may be reordered, so any ping sent after the drain can serve as the base delay probe.
     const endsDrain = this.phase === 'probing' && marker.followsDrain
     if (endsDrain) {
       this.phase = 'steady'
@@ -213,9 +239,9 @@ export class FlightLimit {
   }
 
   /**
-   * Returns the minimum queueing delay of the last round. When both directions are saturated, pongs
-   * arrive in bunches and data leaves in bursts, whose tails see a queue although the link was idle
-   * just before.
+   * Returns the standing queue delay: the minimum over the last RTT's samples. The minimum filters
+   * out bursts. When both directions are saturated, pongs arrive in bunches and data leaves in
+   * bursts, which queue briefly even on an otherwise idle link.
    */
   private standingQueueMs(queueMs: number): number {
     if (this.recentQueueDelaysMs.push(queueMs) > MARKERS_PER_LIMIT) this.recentQueueDelaysMs.shift()
@@ -250,7 +276,8 @@ export class FlightLimit {
     const refill = ((nowMs - this.refilledAtMs) * MARKERS_PER_SECOND) / 1_000
     this.tokens = Math.min(MARKER_BURST, this.tokens + Math.max(0, refill))
     this.refilledAtMs = nowMs
-    // Blocked streams need a pong to continue. That pong doubles the limit, so this is rare.
+    // Exceed the rate limit if streams are blocked and no pong is pending to unblock them. This is
+    // rare, because that pong doubles the in-flight limit.
     const isNeeded = pings.unansweredCount === 0 && unmarkedBytes >= limitBytes
     if (this.tokens < 1 && !isNeeded) return
     this.tokens -= 1

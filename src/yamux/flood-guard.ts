@@ -1,7 +1,7 @@
 /**
- * Per-tick limits for frames that cost the sender almost nothing. Only frames that the peer itself
- * chose to send count. A flood closes the session with all its streams, so frames that a client or
- * service can make the peer send must never count.
+ * Per-second limits on frames that are cheap to send but costly to handle. Exceeding a limit closes
+ * the session and all its streams. Frames that a client or service can trigger must therefore never
+ * be counted.
  */
 export const FLOOD_LIMITS = {
   /**
@@ -9,12 +9,13 @@ export const FLOOD_LIMITS = {
    * are counted separately.
    */
   ping: 1_000,
-  /** SYNs that get RST. With `peerOpensForClients`, neither these nor cancellations count. */
+  /** SYNs that this side refuses with RST. Not counted if `peerOpensForClients` is set. */
   refusal: 10_000,
   /** Streams that the peer opened and then reset, each of which caused work on this side. */
   cancellation: 10_000,
   /**
-   * Frames with no effect: empty, with very little credit, or for an unknown stream and not late.
+   * Frames with no effect: empty data frames, tiny window updates, and frames for unknown streams
+   * (except recently closed ones).
    */
   noop: 30_000,
   /**
@@ -23,15 +24,19 @@ export const FLOOD_LIMITS = {
    */
   shortRead: 20_000,
   /**
-   * Short reads without stream data: parts of a header or of a dropped payload. Also empty
-   * WebSocket frames, unless they end a non-empty message.
+   * Transport reads that are shorter than a frame header and contain no stream data, such as part
+   * of a header or of a dropped payload. Also counts empty WebSocket frames, unless they end a
+   * non-empty message.
    */
   idleShortRead: 2_500,
 } as const satisfies Record<string, number>
 
 export type FloodKind = keyof typeof FLOOD_LIMITS
 
-/** Counts cheap frames per tick. Ticks are about a second apart. */
+/**
+ * Detects frame floods by counting frames against FLOOD_LIMITS. The counts reset on every tick,
+ * about once a second.
+ */
 export class FloodGuard {
   private counts: Record<FloodKind, number> = { ...ZERO_COUNTS }
   private isClean = true
@@ -50,7 +55,10 @@ export class FloodGuard {
   }
 }
 
-/** Frames cannot arrive later than this, because such a delay would have closed the session. */
+/**
+ * How long frames for a closed stream are still tolerated. A longer delay would have closed the
+ * session.
+ */
 const LATE_FRAME_TTL_MS = 60_000
 
 /**
@@ -68,7 +76,10 @@ export class LateFrames {
     this.expiresAtMs = nowMs + LATE_FRAME_TTL_MS
   }
 
-  /** Charges a frame to the allowance. Returns false if it cannot have been in flight. */
+  /**
+   * Charges a frame for a closed stream to the allowance. Returns false if the allowance is used up
+   * or has expired.
+   */
   tryConsume(payloadBytes: number, nowMs: number): boolean {
     if (this.allowanceBytes <= 0 || nowMs > this.expiresAtMs) return false
     this.allowanceBytes = Math.max(0, this.allowanceBytes - Math.max(1, payloadBytes))

@@ -23,11 +23,11 @@ test('SendWindow: equals granted minus sent bytes, capped at 2^32 − 1', () => 
   )
 })
 
-test('SendWindow: allows the last byte and asserts on one more', () => {
+test('SendWindow: allows sending the last byte of the window and asserts on any further byte', () => {
   const window = new SendWindow()
   window.take(INITIAL_WINDOW_BYTES)
   expect(window.available).toBe(0)
-  expect(() => window.take(1)).toThrow('keeps to its window')
+  expect(() => window.take(1)).toThrow('stays within its window')
 })
 
 /**
@@ -41,7 +41,7 @@ function windowOf(stepsMs: Iterator<number>): ReceiveWindow {
 
 const STEPS_MS = fc.infiniteStream(fc.constantFrom(0, 10, 150, 5_000))
 
-test('ReceiveWindow: available, held and uncredited bytes always add up to its size', () => {
+test('ReceiveWindow: available, buffered and not yet credited bytes always add up to the window size', () => {
   const steps = fc.array(fc.tuple(fc.boolean(), fc.nat(400_000)), { size: 'large' })
   fc.assert(
     fc.property(STEPS_MS, steps, (stepsMs, moves) => {
@@ -90,7 +90,7 @@ test('ReceiveWindow: the peer always has credit once all bytes are consumed, up 
   )
 })
 
-test('ReceiveWindow: on a low-latency link, grows only for a long stream', () => {
+test('ReceiveWindow: on a low-latency link, the window grows only for a long transfer', () => {
   const bytesPerMs = 200_000
   let consumed = 0
   const window = new ReceiveWindow({

@@ -3,15 +3,15 @@ import { windowGrowth } from '../std/window-growth.ts'
 import { INITIAL_WINDOW_BYTES, UINT32_MAX } from './frame.ts'
 
 /**
- * The minimum RTT assumed when sizing a long stream's window. A window update waits for an
- * event-loop iteration on each side, which the RTT measured on a low-latency link does not include.
- * A smaller window wakes both sides more often and costs more CPU.
+ * The minimum RTT assumed when sizing the window of a bulk stream (see LONG_STREAM_BYTES). A window
+ * update waits for an event-loop iteration on each side, which the RTT of a low-latency link does
+ * not include. A smaller window wakes both sides more often and costs more CPU.
  */
 const LONG_STREAM_RTT_MS_MIN = 16
 
 /**
- * A stream counts as long once this many bytes have been consumed. Before that, its rate may only
- * reflect kernel buffers, which absorb megabytes even if the client reads nothing.
+ * Number of consumed bytes after which a stream counts as a bulk transfer. Before that, its rate
+ * may only reflect kernel buffers, which absorb megabytes even if the client reads nothing.
  */
 export const LONG_STREAM_BYTES = 64 * 1024 * 1024
 
@@ -24,7 +24,7 @@ export class SendWindow {
   }
 
   take(byteCount: number): void {
-    assert(byteCount <= this.left, 'a sender stays within its window')
+    assert(byteCount <= this.left, 'the sender must not exceed its flow-control window')
     this.left -= byteCount
   }
 
@@ -41,7 +41,8 @@ export interface WindowHost {
   readonly windowBytesMax: number
   clockMs(): number
   /**
-   * Reserves memory beyond the initial window, or releases it if negative. Returns false if denied.
+   * Reserves memory for growing a window, or releases it if `byteCount` is negative. Returns false
+   * if the memory limit does not allow it.
    */
   growWindow(byteCount: number): boolean
 }
@@ -50,7 +51,7 @@ export interface WindowHost {
  * A stream's receive window: how much the peer may still send, and when it gets more credit.
  *
  *     ├──────────────────────────── sizeBytes ────────────────────────────┤
- *     │ left: peer may send │ arriving │ held: not consumed │ uncredited  │
+ *     │ peer may still send │ arriving │ buffered, unread   │ uncredited  │
  *            │ reserve ───────▶ │ deliver ─▶ │ consume ────────▶ │
  *            ◀────────── window update, once uncredited ≥ sizeBytes / 2 ──┘
  *
@@ -103,7 +104,7 @@ export class ReceiveWindow {
 
   /** Records that bytes were consumed. Returns the credit to send to the peer now, usually 0. */
   consume(byteCount: number): number {
-    assert(byteCount <= this.held, 'only delivered bytes are consumed')
+    assert(byteCount <= this.held, 'consumed bytes must not exceed delivered bytes')
     this.held -= byteCount
     this.uncredited += byteCount
     if (this.uncredited * 2 < this.sizeBytes) return 0

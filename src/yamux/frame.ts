@@ -34,7 +34,10 @@ export const TypeAndFlags = {
  */
 export const ResetReason = { none: 0, declined: 1, ended: 2, forbidden: 3 } as const
 
-/** Reset reasons from this value to 255 encode this base plus an HTTP/2 error code. */
+/**
+ * Base of the reset reasons that carry an HTTP/2 error code. A reason from 128 to 255 is this base
+ * plus the code.
+ */
 export const RESET_CODE_BASE = 128
 
 /**
@@ -58,7 +61,9 @@ export interface FrameWriter {
   data(flags: number, streamId: number, payload: Uint8Array): void
 }
 
-/** Writes a header into `target` at `offset`, where HEADER_BYTES must be free. */
+/**
+ * Writes a frame header into `target` at `offset`. The caller must ensure room for HEADER_BYTES.
+ */
 // oxlint-disable-next-line max-params -- avoids allocating an options object per frame
 export function writeHeader(
   target: Uint8Array,
@@ -72,7 +77,7 @@ export function writeHeader(
   writeUint32(target, offset + 8, length)
 }
 
-/* Uses shifts because a DataView would allocate an object per chunk. */
+/* Reads a big-endian uint32. Uses shifts because a DataView would allocate an object per chunk. */
 
 export function readUint32(bytes: Uint8Array, offset: number): number {
   return (

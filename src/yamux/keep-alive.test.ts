@@ -19,7 +19,7 @@ function run(
   return pulses
 }
 
-test('KeepAlive: pings a silent peer after the interval and declares it dead after the timeout', () => {
+test('KeepAlive: pings an idle peer after the interval and declares it dead after the timeout', () => {
   const keepAlive = new KeepAlive(30_000, 10_000, 0)
   expect(run(keepAlive, 1_000, 100_000)).toEqual({ 30_000: 'ping', 40_000: 'dead' })
 })
@@ -39,7 +39,7 @@ test('KeepAlive: sends no ping while bytes arrive', () => {
   }
 })
 
-test('KeepAlive: time during which this process was suspended does not count', () => {
+test('KeepAlive: time during which the local process was suspended does not count toward the timeout', () => {
   const keepAlive = new KeepAlive(30_000, 10_000, 0)
   run(keepAlive, 1_000, 31_000)
   expect(keepAlive.tick(600_000)).toBe('quiet')
@@ -48,7 +48,7 @@ test('KeepAlive: time during which this process was suspended does not count', (
 })
 
 test.each(Object.entries(FAST_KEEP_ALIVE))(
-  'KeepAlive: the %s detects a silent peer within 10 s',
+  'KeepAlive: the %s detects an unresponsive peer within 10 s',
   (_, { keepAliveIntervalMs, keepAliveTimeoutMs }) => {
     // The last byte arrives just after a tick, which is the worst case.
     const keepAlive = new KeepAlive(keepAliveIntervalMs, keepAliveTimeoutMs, 1)
@@ -65,11 +65,11 @@ function firstEndMs(count: number): number {
   }
 }
 
-test('KeepAlive: the timeout grows by 20 s when many sessions are silent at once', () => {
+test('KeepAlive: the timeout grows by 20 s when many sessions are unresponsive at once', () => {
   expect([SIGNALS_PER_SECOND - 1, SIGNALS_PER_SECOND].map(firstEndMs)).toEqual([8_000, 28_000])
 })
 
-test('KeepAlive: pings a third as often during overload, and normally once the overload has decayed', () => {
+test('KeepAlive: the ping interval triples during overload and returns to normal afterwards', () => {
   const strain = new OverloadDetector()
   const keepAlive = new KeepAlive(5_000, 3_000, 0, strain)
   strain.markOverloaded(15_000)
@@ -82,7 +82,7 @@ test('KeepAlive: pings a third as often during overload, and normally once the o
   })
 })
 
-test('OverloadDetector: counts signals per second, and the level decays linearly', () => {
+test('OverloadDetector: the overload level counts signals per second and decays linearly', () => {
   const strain = new OverloadDetector()
   for (let i = 1; i < SIGNALS_PER_SECOND; i++) strain.recordSignal(0)
   for (let i = 1; i < SIGNALS_PER_SECOND; i++) strain.recordSignal(1_000)
@@ -93,7 +93,7 @@ test('OverloadDetector: counts signals per second, and the level decays linearly
   ])
 })
 
-test('KeepAlive: late ticks on many sessions signal overload', () => {
+test('KeepAlive: late timer ticks on many sessions signal overload', () => {
   const strain = new OverloadDetector()
   for (let i = 0; i < SIGNALS_PER_SECOND; i++) new KeepAlive(5_000, 3_000, 0, strain).tick(1_500)
   expect(strain.level(1_500)).toBe(1)

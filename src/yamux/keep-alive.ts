@@ -7,7 +7,8 @@ export type KeepAliveAction = 'quiet' | 'ping' | 'dead'
 const TICK_MS_MAX = 2_000
 
 /**
- * While receiving data, send something at least this often, plus a tick. Below any peer's timeout.
+ * Interval at which a side that only receives data sends a ping, to show that it is alive. Even
+ * with one tick of delay, it is below any peer's keep-alive timeout.
  */
 const RECEIVER_PING_MS = 2_000
 
@@ -15,17 +16,18 @@ const RECEIVER_PING_MS = 2_000
 const LATE_TICK_MS = 1_300
 
 /**
- * At full overload, the interval is multiplied by this factor and the timeout grows by this time.
+ * At the maximum overload level, the keep-alive interval is multiplied by OVERLOAD_INTERVAL_FACTOR
+ * and the timeout is extended by OVERLOAD_EXTRA_TIMEOUT_MS.
  */
 const OVERLOAD_INTERVAL_FACTOR = 3
 const OVERLOAD_EXTRA_TIMEOUT_MS = 20_000
 
 /**
- * Detects a dead peer by its silence. Any received byte counts as a sign of life, because a pong
- * may be queued behind a megabyte of data on a slow link. A busy session therefore sends no pings,
- * and an idle one needs none if a Go peer pings every 30 s.
+ * Detects a dead peer with keep-alive pings. Any received byte counts as a sign of life, because a
+ * pong may be queued behind a megabyte of data on a slow link. A busy session therefore sends no
+ * pings, and an idle one needs none if a Go peer pings every 30 s.
  *
- *     alive ── intervalMs of silence ──▶ ping ── timeoutMs of silence ──▶ dead
+ *     alive ─── idle for intervalMs ───▶ ping ─── idle for timeoutMs ───▶ dead
  *       ▲                                 │
  *       └──────────── any byte ───────────┘
  *

@@ -16,12 +16,12 @@ function neededAfter(firstMs, secondMs) {
   return delays.neededBytes
 }
 
-test('LinkDelays: while probes agree, the link needs only its bandwidth-delay product', () => {
+test('LinkDelays: while RTT probes are consistent, the required in-flight bytes equal the bandwidth-delay product', () => {
   expect(neededAfter(495, 500)).toBe(100 * 500)
 })
 
 test.each([30, 900])(
-  'LinkDelays: a 500 ms probe after a %i ms probe indicates a shared link',
+  'LinkDelays: an RTT probe of 500 ms after a probe of %i ms indicates a shared link',
   (ms) => {
     expect(neededAfter(ms, 500)).toBeGreaterThan(2 * 100 * 500)
   },

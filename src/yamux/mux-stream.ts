@@ -20,8 +20,8 @@ import type { Stream, StreamHandler } from './stream.ts'
 /** Writes a stream's frames, and is notified when this side resets a stream because of an error. */
 export interface StreamWriter extends FrameWriter {
   /**
-   * Returns the current time on the same clock as `nowMs`, for link measurements that start inside
-   * a stream method. If omitted, they use the last `nowMs`.
+   * Returns the current time, on the same clock as `nowMs`. It gives link measurements an accurate
+   * start time. If omitted, the last `nowMs` is used.
    */
   clockMs?(): number
   gaveUp?(error: YamuxError): void
@@ -34,9 +34,12 @@ export interface StreamHost extends WindowHost {
   readonly ackBacklog: AckBacklog
   readonly scheduler: SendScheduler
   readonly lateFrames: LateFrames
-  /** The timestamp passed in the most recent call from the host, in milliseconds. */
+  /** The current time in milliseconds, as last passed in by the session's caller. */
   readonly nowMs: number
-  /** Adjusts the unconsumed byte count. An increase may evict any stream, including the caller. */
+  /**
+   * Adjusts the session's count of buffered bytes. An increase may exceed the limit and reset any
+   * stream, including the calling one.
+   */
   hold(byteCount: number): void
   /** Reports that a stream is finished and is only waiting for its peer. */
   finished(): void
@@ -45,14 +48,17 @@ export interface StreamHost extends WindowHost {
 }
 
 /**
- * Buffering a frame below this size costs far more memory than its payload. A slow consumer gets up
- * to TINY_FRAMES_MAX of them individually. Further ones are coalesced until they fill a buffer, the
- * consumer catches up, or the next tick occurs, since the consumer may be waiting for more bytes.
+ * Frames below TINY_BYTES cost far more memory to buffer than their payload. A slow consumer gets
+ * up to TINY_FRAMES_MAX of them individually, and later ones are coalesced. Coalesced bytes are
+ * flushed when they fill a buffer, when the consumer catches up, or on the next tick.
  */
 const TINY_BYTES = 16
 const TINY_FRAMES_MAX = 1_024
 
-/** The peer's ACK, confirmation, FIN and RST may all be in flight when this side ends a stream. */
+/**
+ * Number of control frames that may still be in flight when this side closes a stream: the peer's
+ * ACK, confirmation, FIN and RST.
+ */
 const LATE_CONTROL_FRAMES = 4
 
 /**
@@ -75,9 +81,12 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
   private hasConfirmed = false
   /** Set by `finish`: FIN follows the written bytes, and received bytes are dropped. */
   private isFinishing = false
-  /** Nothing is in flight: the FIN from `finish` was sent, or the peer fully closed the stream. */
+  /**
+   * True once the stream has no data left to send: `finish` has sent its FIN, or the peer has fully
+   * closed the stream.
+   */
   private isFinished = false
-  /** When the stream is reset unless the peer sends something first. See `tick`. */
+  /** Deadline of the open or half-close timeout, at which `tick` resets the stream. */
   private deadlineMs = Infinity
 
   /** `state` is `idle` for a stream opened locally, and `offered` for one opened by the peer. */
@@ -268,7 +277,7 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
   /** Sends ACK once the stream has been accepted. */
   acknowledge(): void {
     if (this.state !== 'offered') return
-    assert(this.handler !== undefined, 'an accepted stream has a handler')
+    assert(this.handler !== undefined, 'an accepted stream must have a handler')
     this.transition('ackSent')
     this.host.writer.control(TypeAndFlags.ack, this.id, 0)
   }
@@ -305,7 +314,7 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
     this.fail(new YamuxError(isEnding ? 'half-close-timeout' : 'open-timeout'))
   }
 
-  /** Called when a backlog slot is free for this stream's SYN. */
+  /** Called when the SYN backlog has a free slot for this stream. */
   openNow(): void {
     this.flushOpen()
     this.sender.resume()
@@ -350,7 +359,7 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
     this.fail(new YamuxError('write-stalled'))
   }
 
-  // State.
+  // State accessors and transitions.
 
   private get isWritable(): boolean {
     return !this.isClosed && !this.isFinishing
@@ -382,8 +391,8 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
   }
 
   /**
-   * Completes `finish` after FIN. Sends `ended` if the peer supports it, and otherwise gives the
-   * peer time to deliver what it has received.
+   * Completes a graceful close after FIN was sent. Sends RST with ResetReason.ended if the peer
+   * supports it. Otherwise waits for the peer to deliver the bytes it has received.
    */
   private completeFinish(): void {
     const hasSentFin = this.state === 'localEnded' || this.state === 'openingEnded'
@@ -426,12 +435,13 @@ export class MuxStream implements Stream, Opener, SenderStream, BufferHolder {
 
   private transition(event: StreamEvent): void {
     const next = TRANSITIONS[this.state][event]
-    assert(next !== 'never' && next !== 'violation', `no ${event} while ${this.state}`)
+    assert(next !== 'never' && next !== 'violation', `invalid event ${event} in stream state ${this.state}`)
     this.state = next
   }
 
   /**
-   * Closes the stream. The backlog slot is released last, because releasing it opens other streams.
+   * Closes the stream. Its SYN backlog slot is released last, because that synchronously opens
+   * other streams.
    */
   private close(event: StreamEvent): void {
     const lateBytes = event === 'aborted' && !this.peerEnded ? this.receiveWindow.leftBytes : 0

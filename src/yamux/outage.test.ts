@@ -34,7 +34,7 @@ function silentWithStream() {
   return { world, stream, events }
 }
 
-test('a silent session opens no new streams, and keeps existing ones until the outage timeout', () => {
+test('an unresponsive session opens no new streams, and keeps existing streams until the outage timeout', () => {
   const { world, events } = silentWithStream()
   expect([world.told, world.session.canOpen]).toEqual([['silent'], false])
   expect(world.takeSent().at(-1)).toBe('Ping|SYN 0 1')
@@ -45,7 +45,7 @@ test('a silent session opens no new streams, and keeps existing ones until the o
   expect(world.told).toEqual(['silent'])
 })
 
-test('only the pong ends an outage, so a GoAway sent during it is processed first', () => {
+test('an outage ends only when the ping reply arrives, so a GoAway sent during the outage is processed first', () => {
   const { world, events } = silentWithStream()
   world.peer('Data 2 late', `Ping|ACK 0 ${2 ** 31 + 1}`)
   expect([events, world.told, world.session.canOpen]).toEqual([['data late'], ['silent'], false])
@@ -61,7 +61,7 @@ test('the outage timeout restarts for each outage', () => {
   expect([world.told, world.ends]).toEqual([['silent', 'resumed', 'silent'], []])
 })
 
-test('a peer that sends everything but the pong cannot extend the outage timeout', () => {
+test('a peer that sends frames but never answers the ping cannot extend the outage timeout', () => {
   const { world } = silentWithStream()
   world.passHeard(KEPT_MS)
   expect(world.ends).toEqual(['keep-alive-timeout'])
@@ -69,10 +69,10 @@ test('a peer that sends everything but the pong cannot extend the outage timeout
 
 test.each([
   ['it has no stream', {}, (world: Outage) => world.peer('Ping|SYN 0 7')],
-  ['the time is 0', { outageTimeoutMs: 0 }, (world: Outage) => world.openAcked()],
-  ['the peer was never heard', {}, (world: Outage) => world.open()[0].flushOpen()],
+  ['the outage timeout is 0', { outageTimeoutMs: 0 }, (world: Outage) => world.openAcked()],
+  ['the peer never sent anything', {}, (world: Outage) => world.open()[0].flushOpen()],
   [
-    'its owner waits no more',
+    'its owner has stopped waiting',
     {},
     (world: Outage) => {
       world.openAcked()
@@ -86,7 +86,7 @@ test.each([
   expect([world.told, world.ends]).toEqual([[], ['keep-alive-timeout']])
 })
 
-test('a silent session closes with its last stream, or when endAtSilence is called', () => {
+test('an unresponsive session closes when its last stream closes, or when endAtSilence() is called', () => {
   const [first, second] = [silentWithStream(), silentWithStream()]
   first.stream.reset()
   first.world.pass(1_000)
@@ -97,7 +97,7 @@ test('a silent session closes with its last stream, or when endAtSilence is call
   ])
 })
 
-test('streams are notified of an outage and may reset, and unsent streams are refused', () => {
+test('streams are notified of an outage and can reset themselves, and streams whose SYN was not sent are refused', () => {
   const world = new Outage()
   const [leaving] = world.openAcked()
   const [, unsent] = world.open()
@@ -122,7 +122,7 @@ test.each([
       stream.write(windowful)
     },
   ],
-])('no %s fires during or just after an outage, but it does later', (code, open, act) => {
+])('a %s does not fire during or just after an outage, but fires later', (code, open, act) => {
   const world = new Outage()
   world.peer('Ping|SYN 0 7')
   const [stream, events] = open(world)
@@ -135,11 +135,11 @@ test.each([
   expect(events).toEqual([code])
 })
 
-test("silent sessions do not signal overload, which would slow down other sessions' keep-alive", () => {
-  const strain = new OverloadDetector()
-  const worlds = Array.from({ length: SIGNALS_PER_SECOND }, () => new Outage({ strain }))
+test("unresponsive sessions do not signal overload, which would slow down other sessions' keep-alive", () => {
+  const overload = new OverloadDetector()
+  const worlds = Array.from({ length: SIGNALS_PER_SECOND }, () => new Outage({ overload }))
   for (const world of worlds) world.openAcked()
   for (let second = 0; second < 90; second++) for (const world of worlds) world.pass(1_000)
   expect(worlds.every(({ session }) => session.isSilent && !session.isClosed)).toBe(true)
-  expect(strain.level(90_000)).toBe(0)
+  expect(overload.level(90_000)).toBe(0)
 })

@@ -1,4 +1,7 @@
-/** This many signals within a second indicate overload. */
+/**
+ * Number of overload signals (see `recordSignal`) per second at which the process counts as
+ * overloaded.
+ */
 export const SIGNALS_PER_SECOND = 50
 
 /** Overload decays over this time, so that the sessions do not all ping at once when it ends. */
@@ -28,7 +31,7 @@ export class OverloadDetector {
     if (this.signalCount >= SIGNALS_PER_SECOND) this.markOverloaded(nowMs)
   }
 
-  /** Records a definite overload. */
+  /** Sets the overload level to its maximum, regardless of the signal count. */
   markOverloaded(nowMs: number): void {
     this.lastOverloadMs = nowMs
   }

@@ -8,7 +8,8 @@ import type { FrameWriter } from './frame.ts'
 const CLOCK_REQUEST_BIT = 0x80_00_00_00
 
 /**
- * Beyond this many, pings reuse the last value, so a peer that never answers cannot exhaust memory.
+ * Maximum number of unanswered pings to track. Later pings reuse the last value, so a peer that
+ * never answers cannot exhaust memory.
  */
 const UNANSWERED_MAX = 32
 
@@ -33,7 +34,8 @@ export class Pings<Note> {
   /** The minimum RTT since the link was last idle. */
   minRttMs = Infinity
   /**
-   * Whether the last pong included a clock. Peers that send one also limit their bytes in flight.
+   * Whether the last pong included the peer's timestamp. Peers that send timestamps also limit
+   * their bytes in flight.
    */
   peerReportsClock = false
   /** When the last ping was sent. Initially the session's start time. */
@@ -79,13 +81,17 @@ export class Pings<Note> {
     this.writer.control(TypeAndFlags.pong, clock, value)
   }
 
-  /** Resets the minimum RTT after a ping on an idle link. Any lower RTT was from another route. */
+  /**
+   * Resets the minimum RTT to the latest sample. Called after a ping on an idle link, when any
+   * lower RTT must predate a route change.
+   */
   resetMinRtt(): void {
     this.minRttMs = this.rttMs ?? Infinity
   }
 
   /**
-   * Handles a pong. It also settles all earlier pings, because Go peers may answer out of order.
+   * Handles a pong and returns its measurements. All earlier pings are treated as answered too,
+   * because Go peers may answer out of order.
    */
   onPong(value: number, peerClockMs: number, nowMs: number): RoundTrip<Note> | undefined {
     const index = this.unanswered.findIndex((ping) => ping.value === value)

@@ -31,7 +31,7 @@ test('SendScheduler: serves streams round robin until all are done', () => {
   expect(line.isBusy).toBe(false)
 })
 
-test('SendScheduler: a full transport pauses the round, which later resumes in order', () => {
+test('SendScheduler: transport backpressure pauses round-robin sending, which later resumes in the same order', () => {
   const line = new SendScheduler(UNLIMITED, 60_000)
   const log: string[] = []
   line.setCongested(true, 0)
@@ -51,7 +51,7 @@ test('SendScheduler: a full transport pauses the round, which later resumes in o
   expect(log).toEqual(['a', 'full', 'c', 'a'])
 })
 
-test('SendScheduler: clearing congestion from inside takeTurn does not start a nested round', () => {
+test('SendScheduler: clearing congestion from inside takeTurn does not re-enter the send loop', () => {
   const line = new SendScheduler(UNLIMITED, 60_000)
   const log: string[] = []
   line.setCongested(true, 0)

@@ -13,7 +13,7 @@ export interface Sender {
  *
  *              ┌──────── more to send: to the back ───────┐
  *              ▼                                          │
- *     join ─▶ [ stream ][ stream ][ stream ] ─ front ─▶ takeTurn ─▶ link
+ *     enqueue ─▶ [ stream ][ stream ] ─ front ─▶ sendNextFrame ─▶ link
  *                                                   until it is full
  *
  * The link is full when the in-flight limit is reached or the transport accepts no more. If the
@@ -60,14 +60,20 @@ export class SendScheduler {
     this.queue.delete(sender)
   }
 
-  /** Sets whether the transport is full. Repeating `true` signals that it accepted some bytes. */
+  /**
+   * Sets whether the transport is congested. Calling it with `true` again reports that the
+   * transport has made progress, which restarts the stall timeout.
+   */
   setCongested(congested: boolean, nowMs: number): void {
     this.congested = congested
     this.lastProgressMs = nowMs
     if (!congested) this.run()
   }
 
-  /** Notifies the waiting streams if the stall timeout has elapsed. */
+  /**
+   * Calls `stalled` on every queued stream if the connection has made no progress within the stall
+   * timeout.
+   */
   tick(nowMs: number): void {
     const { congested, flight } = this
     const sinceMs = congested ? this.lastProgressMs : flight.pings.awaitedSinceMs

@@ -19,7 +19,7 @@ test('Session: streamsMax counts streams opened by either side', () => {
   expect(world.takeSent()).toEqual(['WindowUpdate|ACK 5 0'])
 })
 
-test('Session: beyond heldBytesMax, evicts a stream of the client that holds the most', () => {
+test('Session: above the buffered byte limit, evicts a stream of the client with the most buffered bytes', () => {
   const world = new World({ heldBytesMax: 1_000, heldBytesName: 'x', peerReadsReasons: true })
   const [[first, firstEvents], [second, secondEvents]] = [world.openAcked(), world.openAcked()]
   first.client = 'a'
@@ -66,7 +66,7 @@ test.each([
   expect(Buffer.concat(pieces).toString()).toBe(text)
 })
 
-test('Session: tolerates the rest of a window after a reset, but treats more as a flood', () => {
+test('Session: tolerates up to one window of in-flight data after a stream reset, but treats more as a flood', () => {
   const world = new World()
   world.openAcked()[0].reset()
   const frame = zeros(2, 1)
@@ -76,7 +76,7 @@ test('Session: tolerates the rest of a window after a reset, but treats more as 
   expect(world.ends).toEqual(['flood'])
 })
 
-test("Session: stops tolerating a reset stream's frames after a minute", () => {
+test('Session: frames for a reset stream are tolerated for only one minute', () => {
   const world = new World({ keepAliveIntervalMs: Infinity })
   world.openAcked()[0].reset()
   world.pass(61_000)
@@ -94,7 +94,7 @@ test('Session: accepts a stream that races with `retire`, but none after `goAway
   expect(world.takeSent()).toEqual(['GoAway 0 0', 'WindowUpdate|ACK 1 0', 'WindowUpdate|RST 3 0'])
 })
 
-test('Session: refused streams opened for clients, and their data, do not count as a flood', () => {
+test('Session: refused streams that the peer opens on behalf of its clients do not count as a flood, nor does their data', () => {
   const world = new World({ peerOpensForClients: true, streamsMax: 0 })
   for (let i = 0; i <= FLOOD_LIMITS.noop; i++) world.peer(`Data|SYN ${2 * i + 1} x`)
   expect(world.session.isClosed).toBe(false)
@@ -120,7 +120,7 @@ test.each([
   expect(world.takeSent().at(-1)).toBe('GoAway 0 1')
 })
 
-test('Session: limits the streams that the peer opens and resets', () => {
+test('Session: rate limits streams that the peer opens and immediately resets', () => {
   const world = new World()
   const pair = (id: number) => [`WindowUpdate|SYN ${id} 0`, `WindowUpdate|RST ${id} 0`]
   for (let i = 0; i < FLOOD_LIMITS.cancellation; i++) world.peer(...pair(2 * i + 1))
@@ -132,7 +132,7 @@ test('Session: limits the streams that the peer opens and resets', () => {
 test.each([
   ['shortRead', 'bytes of a stream', 2],
   ['idleShortRead', 'bytes of an unknown stream', 99],
-] as const)('Session: limits short reads of kind %s: %s', (kind, _, streamId) => {
+] as const)('Session: a payload that arrives one byte per read counts against the "%s" flood limit: %s', (kind, _, streamId) => {
   const world = new World()
   const [stream] = world.openAcked()
   const bytes = frameOf(`Data ${streamId} ${'x'.repeat(FLOOD_LIMITS[kind] + 2)}`)

@@ -22,7 +22,7 @@ test('roles: a server numbers its streams 2, 4, … and a client 1, 3, …', () 
   expect([client.open()[0].id, client.open()[0].id]).toEqual([1, 3])
 })
 
-test('roles: a session that accepts no streams sends RST', () => {
+test('roles: a session that does not accept inbound streams answers a SYN with RST', () => {
   const world = new World({ acceptStreams: false })
   world.peer('Data|SYN 1 hello', 'Data 1 more')
   expect(world.takeSent()).toEqual(['WindowUpdate|RST 1 0'])
@@ -47,7 +47,7 @@ test('open: flushOpen sends SYN as a window update of 0', () => {
   expect(world.takeSent()).toEqual(['WindowUpdate|SYN 2 0'])
 })
 
-test('open: the credit of a SYN adds to the window', () => {
+test('open: the window delta in a SYN is added to the send window', () => {
   const world = new World()
   world.peer('WindowUpdate|SYN 1 100')
   const bytes = new Uint8Array(INITIAL_WINDOW_BYTES + 101)
@@ -61,7 +61,7 @@ test('open: accepts SYN on a data frame with its payload', () => {
   expect(world.recorders[0]?.events).toEqual(['data hello'])
 })
 
-test('accept: sends exactly one ACK', () => {
+test('accept: accepting a stream sends exactly one ACK', () => {
   const world = new World()
   world.peer('WindowUpdate|SYN 1 0')
   expect(world.takeSent()).toEqual(['WindowUpdate|ACK 1 0'])
@@ -88,7 +88,7 @@ test('accept: resetting the stream inside `accepted` sends RST and no ACK', () =
   expect(world.session.streamCount).toBe(0)
 })
 
-test('data before ACK: is delivered and counts as ACK', () => {
+test('data that arrives before the ACK is delivered and counts as an implicit ACK', () => {
   const world = new World({ unackedMax: 1 })
   const [first, events] = world.open()
   const [second] = world.open()
@@ -100,7 +100,7 @@ test('data before ACK: is delivered and counts as ACK', () => {
   expect(world.takeSent()).toEqual(['WindowUpdate|SYN 4 0', 'Data 4 two'])
 })
 
-test('un-ACKed SYNs: after 256 the next stream waits for an ACK and queues its bytes', () => {
+test('with 256 unacknowledged SYNs, the next stream waits for an ACK and buffers its writes', () => {
   const world = new World()
   for (let i = 0; i < 256; i++) expect(world.open()[0].write(bytesOf('x'))).toBe(true)
   expect(world.takeSent()).toHaveLength(256)
@@ -117,7 +117,7 @@ test('un-ACKed SYNs: after 256 the next stream waits for an ACK and queues its b
   expect(events).toEqual([])
 })
 
-test('un-ACKed SYNs: a queued stream gets `drain` once it opens', () => {
+test('a stream queued behind the SYN backlog gets a `drain` event once it opens', () => {
   const world = new World({ unackedMax: 1 })
   world.open()[0].write(bytesOf('x'))
   const [waiting, events] = world.open()
@@ -126,7 +126,7 @@ test('un-ACKed SYNs: a queued stream gets `drain` once it opens', () => {
   expect(events).toEqual(['drain'])
 })
 
-test('un-ACKed SYNs: a waiting stream that is reset takes no slot', () => {
+test('a queued stream that is reset does not take a slot in the SYN backlog', () => {
   const world = new World({ unackedMax: 1 })
   world.open()[0].flushOpen()
   const [waiting] = world.open()
@@ -141,7 +141,7 @@ test('un-ACKed SYNs: a waiting stream that is reset takes no slot', () => {
 test.each([
   ['un-ACKed', 2],
   ['waiting', 4],
-])('un-ACKed SYNs: a stream that stays %s is reset after 75 s', (_, id) => {
+])('SYN timeout: a stream that stays %s is reset after 75 s', (_, id) => {
   const world = new World({ unackedMax: 1 })
   const [first, firstEvents] = world.open()
   const [second, secondEvents] = world.open()
@@ -179,7 +179,7 @@ class ViewSlicing extends Uint8Array<ArrayBuffer> {
   }
 }
 
-test('writeLent: copies bytes that have to wait for the window', () => {
+test('writeLent: copies the borrowed bytes if the send window is too small to send them immediately', () => {
   const world = new World()
   const [stream] = world.openAcked()
   stream.write(windowful)
@@ -203,7 +203,7 @@ test.each([
   expect(events.at(-1)).toBe(sent.length === 0 ? 'data 62144 bytes' : 'session-lost')
 })
 
-test('window update: is sent when half the window was consumed', () => {
+test('a window update is sent once half of the receive window has been consumed', () => {
   const world = new World()
   const [stream] = world.openAcked()
   world.peer(zeros(2, 200_000))
@@ -213,7 +213,7 @@ test('window update: is sent when half the window was consumed', () => {
   expect(world.takeSent()).toEqual(['WindowUpdate 2 131072'])
 })
 
-test('window update: is not sent after the peer’s FIN', () => {
+test("no window update is sent after the peer's FIN", () => {
   const world = new World()
   const [stream] = world.openAcked()
   world.peer(zeros(2, 200_000), 'WindowUpdate|FIN 2 0')
@@ -221,14 +221,14 @@ test('window update: is not sent after the peer’s FIN', () => {
   expect(world.takeSent()).toEqual([])
 })
 
-test('window update: the sum is clamped at 2^32 − 1', () => {
+test('window updates cannot raise the send window above 2^32 − 1', () => {
   const world = new World()
   const [stream] = world.openAcked()
   world.peer(header(1 << 16, 2, UINT32_MAX), header(1 << 16, 2, UINT32_MAX))
   expect(stream.write(windowful)).toBe(true)
 })
 
-test('FIN: is sent once as a window update after the last byte', () => {
+test('FIN is sent once, on a window update frame after the last data byte', () => {
   const world = new World()
   const [stream] = world.openAcked()
   stream.write(windowful)
@@ -248,7 +248,7 @@ test('FIN: a stream without data sends SYN and FIN', () => {
   expect(world.takeSent()).toEqual(['WindowUpdate|SYN 2 0', 'WindowUpdate|FIN 2 0'])
 })
 
-test("FIN: on the peer's data frame, takes effect after the payload", () => {
+test("a FIN on the peer's data frame takes effect after the payload is delivered", () => {
   const world = new World()
   const [stream, events] = world.openAcked()
   world.peer('Data|FIN 2 bye')
@@ -295,7 +295,7 @@ test('half-closed: the stream is reset after 5 min without a frame from the peer
   expect(world.takeSent()).toEqual(['WindowUpdate|RST 2 0'])
 })
 
-test('half-closed by the peer: the local side has no timeout', () => {
+test('a stream half-closed by the peer has no timeout on the local side', () => {
   const world = new World({ keepAliveIntervalMs: Infinity })
   const [stream] = world.openAcked()
   world.peer('WindowUpdate|FIN 2 0')
@@ -303,7 +303,7 @@ test('half-closed by the peer: the local side has no timeout', () => {
   expect(stream.write(bytesOf('late answer'))).toBe(true)
 })
 
-describe('finish', () => {
+describe('closing a stream with finish()', () => {
   const finishing = (config: Partial<SessionConfig>) => {
     const world = new World({ keepAliveIntervalMs: Infinity, ...config })
     const [stream, events] = world.openAcked()
@@ -312,7 +312,7 @@ describe('finish', () => {
     return { world, stream, events }
   }
 
-  test('sends the written bytes, FIN, then RST to peers that support `ended`', () => {
+  test('finish() sends the pending bytes, then FIN, then RST if the peer supports `ended`', () => {
     const { world, stream, events } = finishing({ peerReadsEnded: true })
     expect(world.takeSent()).toEqual([
       'Data 2 last words',
@@ -324,7 +324,7 @@ describe('finish', () => {
     expect([events, world.session.streamCount]).toEqual([[], 0])
   })
 
-  test('waits for the peer’s window and accepts no writes meanwhile', () => {
+  test('finish() waits for flow-control credit to send pending bytes, and rejects further writes', () => {
     const { world, stream, events } = finishing({ peerReadsEnded: true })
     const [other] = world.openAcked()
     other.write(windowful)
@@ -341,7 +341,7 @@ describe('finish', () => {
     expect([stream.isClosed, events]).toEqual([true, []])
   })
 
-  test('sends FIN to older peers, and RST after 10 s without progress', () => {
+  test('finish() sends FIN to a peer on an older release, and RST after 10 s without progress', () => {
     const { world, stream, events } = finishing({})
     expect(world.takeSent()).toEqual(['Data 2 last words', 'WindowUpdate|FIN 2 0'])
     world.pass(9_000)
@@ -369,7 +369,7 @@ describe('finish', () => {
     expect(world.session.streamCount).toBe(1)
   })
 
-  test('resets the stream if the peer grants no credit', () => {
+  test('finish() resets the stream if the peer grants no flow-control credit', () => {
     const world = new World({ keepAliveIntervalMs: Infinity, peerReadsEnded: true })
     const [stream] = world.openAcked()
     stream.write(windowful)
@@ -379,7 +379,7 @@ describe('finish', () => {
     expect(stream.isClosed).toBe(true)
   })
 
-  test('closes the stream if the peer has already sent FIN', () => {
+  test('finish() closes the stream if the peer has already sent FIN', () => {
     const world = new World({ peerReadsEnded: true })
     const [stream] = world.openAcked()
     world.peer('WindowUpdate|FIN 2 0')
@@ -416,7 +416,7 @@ describe('finish', () => {
     },
   )
 
-  test('a peer’s RST means `ended` only after its FIN', () => {
+  test("a peer's RST is reported as `ended` only if it follows the peer's FIN", () => {
     for (const [frames, heard] of [
       [
         ['Data 2 x', 'WindowUpdate|FIN 2 0', 'WindowUpdate|RST 2 2'],
@@ -450,7 +450,7 @@ test('RST: reset drops queued bytes and does not call the handler', () => {
   expect(world.session.streamCount).toBe(0)
 })
 
-test('RST: from the peer means `refused` before an ACK and `reset` after it', () => {
+test('an RST from the peer is reported as `refused` before the ACK and as `reset` after the ACK', () => {
   const world = new World()
   const [refused, refusedEvents] = world.open()
   refused.write(bytesOf('GET /'))
@@ -472,14 +472,14 @@ test('RST: a reset in the middle of a frame drops the rest of its payload', () =
   expect(world.takeSent()).toEqual(['WindowUpdate|RST 2 0', 'Ping|ACK 0 7'])
 })
 
-test('unknown stream: its data and frames are ignored', () => {
+test('frames for an unknown stream ID are ignored', () => {
   const world = new World()
   world.peer(zeros(77, 1_000_000), 'WindowUpdate 8 5', 'WindowUpdate|FIN 0 0', 'Data|RST 9 x')
   world.peer('Ping|SYN 0 1')
   expect(world.takeSent()).toEqual(['Ping|ACK 0 1'])
 })
 
-test("unknown stream: a local stream's ID is unknown until its SYN is sent", () => {
+test('a locally opened stream is treated as unknown in incoming frames until its SYN is sent', () => {
   const world = new World()
   const [stream, events] = world.open()
   world.peer('Data 2 hello', 'WindowUpdate|RST 2 0')
@@ -488,9 +488,9 @@ test("unknown stream: a local stream's ID is unknown until its SYN is sent", () 
 
 test.each([
   ['duplicate SYN id', 'WindowUpdate|SYN 1 0'],
-  ['SYN with an id of this side', 'WindowUpdate|SYN 2 0'],
+  ['SYN with a local stream ID', 'WindowUpdate|SYN 2 0'],
   ['SYN on the session itself', 'Data|SYN 0 x'],
-])('%s: sends GoAway 1 and closes the session', (_, frame) => {
+])('the protocol error "%s" sends GoAway 1 and closes the session', (_, frame) => {
   const world = new World()
   world.peer('WindowUpdate|SYN 1 0')
   world.takeSent()
@@ -516,7 +516,7 @@ test('ping: is answered immediately with the same value, even if the transport i
 /** The value of this side's nth ping, which asks for the peer's clock. */
 const nth = (count: number) => 2 ** 31 + count
 
-test('ping: a clock request is answered with the clock in the stream ID, which is never 0', () => {
+test('ping: the reply to a clock request carries the local clock in the stream ID field, and that value is never 0', () => {
   const world = new World()
   world.peer(`Ping|SYN 0 ${nth(1)}`)
   world.nowMs = 1_500.7
@@ -524,7 +524,7 @@ test('ping: a clock request is answered with the clock in the stream ID, which i
   expect(world.takeSent()).toEqual([`Ping|ACK 1 ${nth(1)}`, `Ping|ACK 1501 ${nth(2)}`])
 })
 
-test('ping: is sent after 30 s of silence, and the session closes 10 s later', () => {
+test('ping: a ping is sent after 30 s without input, and the session closes 10 s later if there is no reply', () => {
   const world = new World()
   const [, events] = world.openAcked()
   world.pass(29_000)
@@ -555,7 +555,7 @@ test('ping: the RTT is measured periodically, even with a busy peer', () => {
   expect(world.session.rttMs).toBe(40)
 })
 
-test('GoAway 0: existing streams continue, and unsent ones are refused', () => {
+test('after a normal GoAway from the peer, existing streams continue and streams whose SYN was not sent are refused', () => {
   const world = new World()
   const [stream, events] = world.openAcked()
   const [, unsent] = world.open()
@@ -570,7 +570,7 @@ test('GoAway 0: existing streams continue, and unsent ones are refused', () => {
   expect(stream.write(bytesOf('x'))).toBe(true)
 })
 
-test('local GoAway 0: is sent once, later SYNs get RST, and existing streams continue', () => {
+test('a normal GoAway is sent only once, later SYNs get RST, and existing streams continue', () => {
   const world = new World()
   world.peer('WindowUpdate|SYN 1 0')
   world.session.goAway()
@@ -580,7 +580,7 @@ test('local GoAway 0: is sent once, later SYNs get RST, and existing streams con
   expect(world.recorders[0]?.events).toEqual(['data alive'])
 })
 
-test.each([1, 2, 3, 4_000_000_000])('GoAway %d: closes the session and its streams', (code) => {
+test.each([1, 2, 3, 4_000_000_000])('a GoAway with error code %d closes the session and its streams', (code) => {
   const world = new World()
   const [, events] = world.openAcked()
   world.peer(header(FrameType.goAway << 16, 0, code), 'Ping|SYN 0 1')
@@ -588,7 +588,7 @@ test.each([1, 2, 3, 4_000_000_000])('GoAway %d: closes the session and its strea
   expect(world.takeSent()).toEqual([])
 })
 
-test('write stall: resets only the streams with unsent bytes', () => {
+test('a write stall timeout resets only the streams with unsent bytes', () => {
   const world = new World({ keepAliveIntervalMs: Infinity })
   const [stuck, stuckEvents] = world.openAcked()
   const [, quietEvents] = world.openAcked()
@@ -599,7 +599,7 @@ test('write stall: resets only the streams with unsent bytes', () => {
   expect(world.takeSent()).toEqual(['WindowUpdate|RST 2 0'])
 })
 
-test('stream ids: are never reused, and `open` stops at streamIdMax', () => {
+test('stream IDs are never reused, and open() stops creating streams at streamIdMax', () => {
   const world = new World({ streamIdMax: 5 })
   world.open()[0].reset()
   expect(world.session.canOpen).toBe(true)
@@ -608,7 +608,7 @@ test('stream ids: are never reused, and `open` stops at streamIdMax', () => {
 })
 
 test.each([0x1_00_00_00, 0x4_00_00, 0xff_ff_ff_ff])(
-  'rejects an invalid version or type: first word %i',
+  'rejects a frame with an invalid version or type (first header word %i)',
   (typeAndFlags) => {
     const world = new World()
     world.peer(header(typeAndFlags, 0, 5), 'Ping|SYN 0 1')
@@ -619,7 +619,7 @@ test.each([0x1_00_00_00, 0x4_00_00, 0xff_ff_ff_ff])(
 
 // Guarantees for callers.
 
-test('a full transport: queued bytes are sent round robin, 64 KiB per stream', () => {
+test('after transport backpressure, queued bytes are sent round-robin, 64 KiB per stream', () => {
   const world = new World()
   const [first, firstEvents] = world.openAcked()
   const [second] = world.openAcked()
@@ -637,7 +637,7 @@ test('a full transport: queued bytes are sent round robin, 64 KiB per stream', (
   expect(firstEvents).toEqual(['drain'])
 })
 
-test('a transport that fills up during a write: the stream queues the rest', () => {
+test('if the transport fills up during a write, the stream queues the remaining bytes', () => {
   const world = new World()
   const [stream, events] = world.openAcked()
   world.congestsAfterData = true
@@ -649,7 +649,7 @@ test('a transport that fills up during a write: the stream queues the rest', () 
   expect(events).toEqual(['drain'])
 })
 
-test('close: notifies the peer, each stream and then the host, exactly once', () => {
+test("close() notifies the peer, each stream and then the session's owner, exactly once", () => {
   const world = new World()
   const [, events] = world.openAcked()
   const [unsent, unsentEvents] = world.open()
@@ -664,7 +664,7 @@ test('close: notifies the peer, each stream and then the host, exactly once', ()
   expect(world.session.open(new Recorder(), 0)).toBeUndefined()
 })
 
-test('a session that is closed in a callback delivers nothing more', () => {
+test('a session that is closed inside a callback delivers no further events', () => {
   const world = new World()
   const [stream, events] = world.openAcked()
   stream.attach({
@@ -686,9 +686,9 @@ test('asserts on misuse: writing after end, or accepting without a handler', () 
   const world = new World()
   const [stream] = world.openAcked()
   stream.end()
-  expect(() => stream.write(bytesOf('x'))).toThrow('after the end')
+  expect(() => stream.write(bytesOf('x'))).toThrow('not called after end')
   world.accepted = () => undefined
-  expect(() => world.peer('WindowUpdate|SYN 1 0')).toThrow('given a handler')
+  expect(() => world.peer('WindowUpdate|SYN 1 0')).toThrow('accepted stream has a handler')
 })
 
 test('malicious input never throws, and the session closes at most once', () => {

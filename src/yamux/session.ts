@@ -19,7 +19,7 @@ import { ResetText } from './reset-text.ts'
 import { StreamSet } from './stream-set.ts'
 import type { Stream, StreamHandler } from './stream.ts'
 
-/** The callbacks that a session's host provides. Called synchronously. Must not throw. */
+/** Callbacks from a session to its owner. They are called synchronously and must not throw. */
 export interface SessionHost extends StreamWriter {
   /** Called when the peer opens a stream. Attach a handler or reset the stream before returning. */
   accepted(stream: Stream): void
@@ -31,10 +31,14 @@ export interface SessionHost extends StreamWriter {
    */
   serviceUnreachable?(): void
   /**
-   * Called when the peer stops responding and streams are kept, after their handlers are notified.
+   * Called when the peer becomes unresponsive and the session keeps its streams open. The streams'
+   * handlers are notified first.
    */
   silent?(cause: YamuxError): void
-  /** Called when the peer responds again, after any GoAway it sent during the outage is handled. */
+  /**
+   * Called when an unresponsive peer recovers. Any GoAway that it sent during the outage is handled
+   * first.
+   */
   resumed?(): void
   /**
    * The final callback, called exactly once when the session closes, after all stream handlers have
@@ -64,16 +68,16 @@ const CATCH_UP_MS = 10_000
  *
  * Protocol errors from the peer end a stream or the session, and never throw.
  *
- * Two timeouts watch the peer. The short keep-alive timeout marks the session as silent, meaning
- * that the peer is unresponsive: no new streams are opened, and existing ones wait with their
- * deadlines suspended. The longer outage timeout closes the session.
+ * Two timeouts watch the peer. The short keep-alive timeout marks the peer as unresponsive: no new
+ * streams are opened, and existing ones wait with their deadlines suspended. The longer outage
+ * timeout closes the session.
  *
- *     open ──no byte, despite a ping──▶ silent ──outageTimeoutMs, or no stream left──▶ closed
+ *     open ──keep-alive timeout──▶ unresponsive ──outageTimeoutMs, or no stream left──▶ closed
  *       ▲                                 │
  *       └──the pong to OUTAGE_PING────────┘
  *
  * The outage ends with that pong, not with the first byte. The pong follows everything that the
- * peer sent during the outage, so by then the host knows whether the peer has abandoned the
+ * peer sent during the outage, so by then the caller knows whether the peer has abandoned the
  * session.
  */
 export class Session {
@@ -94,7 +98,7 @@ export class Session {
   private isRefusing = false
   private hasReceived = false
   private outageTimeoutMs: number
-  /** When the current outage began. Undefined unless the session is silent. */
+  /** When the peer became unresponsive. Undefined while it is responsive. */
   private silentSinceMs: number | undefined
   private resumedMs = Number.NEGATIVE_INFINITY
   private readonly rttIntervalMs: number
@@ -104,7 +108,7 @@ export class Session {
   constructor(config: SessionConfig, host: SessionHost, nowMs: number) {
     assert(
       config.windowBytesMax >= INITIAL_WINDOW_BYTES,
-      'windowBytesMax is at least the initial window size',
+      'windowBytesMax must be at least the initial window size',
     )
     this.host = host
     this.acceptsStreams = config.acceptStreams
@@ -171,7 +175,7 @@ export class Session {
     const isShort = bytes.length < HEADER_BYTES && bytes.length !== this.decoder.payloadLeft
     if (isShort && !this.countCheapFrame(this.isReadingPayload ? 'shortRead' : 'idleShortRead'))
       return
-    assert(!this.isReceiving, 'receive is not called reentrantly')
+    assert(!this.isReceiving, 'receive must not be called reentrantly')
     this.isReceiving = true
     this.streams.nowMs = nowMs
     this.keepAlive.onReceived(nowMs)
@@ -228,7 +232,8 @@ export class Session {
   }
 
   /**
-   * Stops waiting out outages: the session closes now if it is silent, or as soon as it becomes so.
+   * Disables the outage timeout, so that the session closes as soon as the peer is unresponsive,
+   * which may be immediately.
    */
   endAtSilence(): void {
     this.outageTimeoutMs = 0
@@ -236,8 +241,7 @@ export class Session {
   }
 
   /**
-   * Opens a stream, which the peer learns of with its first frame. Returns undefined unless
-   * `canOpen`.
+   * Opens a stream. Its SYN is sent with its first frame. Returns undefined if `canOpen` is false.
    */
   open(handler: StreamHandler, nowMs: number): Stream | undefined {
     if (!this.canOpen) return undefined
@@ -248,8 +252,8 @@ export class Session {
   }
 
   /**
-   * Sets whether the transport is full, in which case writes are queued. Repeating `true` signals
-   * that it accepted some bytes and has not stalled.
+   * Sets whether the transport is congested, in which case writes are queued. Calling it with
+   * `true` again reports that the transport has made progress and is not stalled.
    */
   setCongested(congested: boolean): void {
     if (!this.hasClosed) this.streams.scheduler.setCongested(congested, this.streams.nowMs)
@@ -274,7 +278,8 @@ export class Session {
   }
 
   /**
-   * Closes the session. Sends GoAway if `code` is given, then notifies each stream and the host.
+   * Closes the session. Sends GoAway if `code` is given, then notifies each stream's handler and
+   * the session's owner.
    */
   close(code: GoAwayCode | undefined, error: YamuxError): void {
     if (this.hasClosed) return
@@ -435,7 +440,10 @@ export class Session {
     return this.receiver !== undefined && this.decoder.payloadLeft > 0
   }
 
-  /** Counts a cheap frame. Returns false if it exceeded the flood limit and closed the session. */
+  /**
+   * Counts a frame against its flood limit. Returns false if the limit was exceeded, which closes
+   * the session.
+   */
   private countCheapFrame(kind: FloodKind): boolean {
     if (this.hasClosed) return false
     if (this.flood.allow(kind)) return true
@@ -443,7 +451,10 @@ export class Session {
     return false
   }
 
-  /** Like `countCheapFrame`, but skips the count if the peer opens streams on behalf of clients. */
+  /**
+   * Counts a cancelled or refused stream against its flood limit, unless the peer opens streams on
+   * behalf of clients. Returns false if the session is closed.
+   */
   private countUnlessForClients(kind: 'cancellation' | 'refusal'): boolean {
     return this.streams.config.peerOpensForClients === true
       ? !this.hasClosed

@@ -6,7 +6,10 @@ import type { Sender, SendScheduler } from './send-scheduler.ts'
 
 /** What a sender needs from its stream. */
 export interface SenderStream {
-  /** Returns true if a frame may be sent. Otherwise the stream calls `resume` once it may. */
+  /**
+   * Returns true if a frame may be sent now. If not, the stream calls `resume` once the SYN backlog
+   * has a free slot.
+   */
   ensureOpened(): boolean
   sendData(payload: Uint8Array): void
   sendFin(): void
@@ -17,8 +20,9 @@ export interface SenderStream {
 }
 
 /**
- * A sparse stream, one that has not had to queue, may send this much per RTT ahead of the queued
- * streams, like a new flow in fq_codel (RFC 8290 §4.1). Enough for a request, keystroke or event.
+ * Bytes per RTT that a low-volume ("sparse") stream may send ahead of the queued streams, like a
+ * new flow in fq_codel (RFC 8290 §4.1). Enough for a request, keystroke or event. A stream is
+ * sparse if it has not had to queue.
  */
 const SPARSE_BYTES = 2_048
 
@@ -27,7 +31,7 @@ const SPARSE_BYTES = 2_048
  *
  *     write ──▶ ( queue ) ──▶ slot? ─────▶ link? ─────────▶ window? ──▶ data frame
  *     end ─────▶ after it     AckBacklog   SendScheduler   SendWindow
- *                             resume       takeTurn        granted      ◀── what ends the wait
+ *                             resume       sendNextFrame   onCredit     ◀── what ends the wait
  *
  * Callbacks may reenter this class. So each step rereads the state, and a payload is dequeued only
  * when its frame is written.
@@ -41,9 +45,12 @@ export class StreamSender implements Sender {
   private phase: 'open' | 'ending' | 'ended' = 'open'
   /** True if the last `write` returned false, so `drained` must be called. */
   private wantsDrain = false
-  /** True while waiting for a backlog slot for the SYN, rather than for the link. */
+  /** True while the stream is waiting for a free slot in the SYN backlog. */
   private isWaitingForSlot = false
-  /** What remains of SPARSE_BYTES. Refilled once the session has delivered `renewalBytes`. */
+  /**
+   * Bytes that this stream may still send ahead of queued streams. Refilled to SPARSE_BYTES once
+   * the session has delivered `renewalBytes` in total.
+   */
   private sparseBytes = 0
   private renewalBytes = 0
 
@@ -58,7 +65,7 @@ export class StreamSender implements Sender {
 
   /** Accepts all bytes. Returns false if the writer should wait for `drained`. */
   write(bytes: Uint8Array): boolean {
-    assert(this.phase === 'open', 'write is not called after end')
+    assert(this.phase === 'open', 'write must not be called after end')
     if (this.canSendDirectly(bytes.length)) this.sendData(bytes)
     else this.enqueue(bytes)
     return this.checkBackpressure()
@@ -66,7 +73,7 @@ export class StreamSender implements Sender {
 
   /** Like `write`, for a buffer that the caller reuses after this returns. */
   writeLent(bytes: Uint8Array): boolean {
-    assert(this.phase === 'open', 'writeLent is not called after end')
+    assert(this.phase === 'open', 'writeLent must not be called after end')
     if (this.canSendDirectly(bytes.length)) this.sendData(bytes)
     else this.enqueue(new Uint8Array(bytes))
     return this.checkBackpressure()
@@ -122,7 +129,10 @@ export class StreamSender implements Sender {
     this.pumpUnscheduled()
   }
 
-  /** Sends whatever does not have to wait in the scheduler's queue. */
+  /**
+   * Sends queued bytes without waiting for the scheduler, if the link is free or the stream may
+   * bypass the queue.
+   */
   private pumpUnscheduled(): void {
     if (!this.scheduler.isBusy) return this.pump(Infinity)
     if (this.scheduler.has(this) || !this.mayBypassQueue()) return
@@ -209,8 +219,8 @@ export class StreamSender implements Sender {
   }
 
   /**
-   * Joins the scheduler's queue only if the stream could send. Otherwise the queue would never
-   * empty.
+   * Joins the scheduler's queue if the stream has work and is able to send. A blocked stream would
+   * keep the scheduler's queue from ever emptying.
    */
   private joinScheduler(): void {
     const hasWork = this.queue.byteLength > 0 || this.wantsDrain

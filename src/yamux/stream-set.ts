@@ -94,7 +94,7 @@ export class StreamSet implements StreamHost, FlightHost, BufferHolderSet {
     for (const stream of this.byId.members()) if (stream.isIdle) stream.abortLocally(error)
   }
 
-  /** Aborts all streams and leaves the shared budget. */
+  /** Aborts all streams and unregisters the session from the shared memory budget. */
   abortAll(error: YamuxError): void {
     for (const stream of this.byId.members()) stream.abortLocally(error)
     this.config.budget?.leave?.(this)

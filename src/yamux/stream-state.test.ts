@@ -29,7 +29,7 @@ test.each(Object.keys(EXPECTED) as StreamState[])(
   },
 )
 
-test('TRANSITIONS: has no other states or events', () => {
+test('TRANSITIONS: the table contains only the expected stream states and events', () => {
   expect(Object.keys(TRANSITIONS)).toEqual(Object.keys(EXPECTED))
   for (const row of Object.values(TRANSITIONS)) expect(Object.keys(row)).toEqual(EVENTS)
 })

@@ -17,7 +17,10 @@ export type StreamState =
   | 'opening'
   /** SYN and FIN sent but not acknowledged. The stream occupies a backlog slot. */
   | 'openingEnded'
-  /** The peer's SYN arrived, and the host is deciding whether to accept. No ACK has been sent. */
+  /**
+   * The peer's SYN arrived, and the session's owner is deciding whether to accept the stream. No
+   * ACK has been sent.
+   */
   | 'offered'
   | 'open'
   /** FIN sent. The peer may still send. */
@@ -39,7 +42,8 @@ export type StreamEvent =
   | 'peerRst'
 
 /**
- * `violation` is a protocol violation by the peer. `never` is a local bug and fails an assertion.
+ * The result of an event: the next state, `violation` for a protocol violation by the peer, or
+ * `never` for a local bug that fails an assertion.
  */
 export type Transition = StreamState | 'violation' | 'never'
 
@@ -54,7 +58,10 @@ const NO_TRANSITIONS = {
 } as const satisfies Record<StreamEvent, Transition>
 
 export const TRANSITIONS = {
-  /** The peer's frames with this ID are treated as frames for an unknown stream. */
+  /**
+   * Until the SYN is sent, the peer's frames with this stream ID are treated as frames for an
+   * unknown stream.
+   */
   idle: { ...NO_TRANSITIONS, synSent: 'opening', aborted: 'reset' },
   opening: {
     synSent: 'never',
@@ -74,7 +81,9 @@ export const TRANSITIONS = {
     peerFin: 'closed',
     peerRst: 'reset',
   },
-  /** Lasts only for the duration of the `accepted` callback, so no frame can arrive. */
+  /**
+   * This state lasts only during the synchronous `accepted` callback, so no frame can arrive in it.
+   */
   offered: { ...NO_TRANSITIONS, ackSent: 'open', aborted: 'reset' },
   open: {
     synSent: 'never',
@@ -94,7 +103,7 @@ export const TRANSITIONS = {
     peerFin: 'closed',
     peerRst: 'reset',
   },
-  /** Go peers also close the session on a second FIN. */
+  /** A second FIN is a protocol violation. Go peers treat it the same way. */
   peerEnded: {
     synSent: 'never',
     ackSent: 'never',
@@ -104,7 +113,10 @@ export const TRANSITIONS = {
     peerFin: 'violation',
     peerRst: 'reset',
   },
-  /** The stream is removed, so later frames with its ID are for an unknown stream. */
+  /**
+   * A closed stream is removed from the session, so later frames with its ID are treated as frames
+   * for an unknown stream.
+   */
   closed: NO_TRANSITIONS,
   reset: NO_TRANSITIONS,
 } as const satisfies Record<StreamState, Record<StreamEvent, Transition>>

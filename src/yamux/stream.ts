@@ -51,7 +51,7 @@ export interface Stream {
 
   /**
    * Like `reset`, but tells the peer that no service processed the stream, so it may try another
-   * upstream. Only this project's peers understand that, and others see a plain reset. With
+   * upstream. Other yamux implementations see a plain reset. With
    * `forbidden`, the stream was denied rather than failed, and must not be retried.
    */
   decline(reason?: string, kind?: 'declined' | 'forbidden'): void

@@ -10,7 +10,7 @@ test("the agent's web page shows a request and can replay it", async () => {
   const agent = await startInspected()
   const dashboard = await openDashboard(agent.url)
   const { page } = dashboard
-  await page.getByText('No request has come yet').waitFor()
+  await page.getByText('No requests yet').waitFor()
   await post(agent, 'two pizzas')
   await page.getByRole('button', { name: 'POST /orders?id=7' }).click()
   await page.getByRole('button', { name: 'Send again' }).click()

@@ -33,7 +33,7 @@ test('an agent is enrolled with the command shown on the page, then approved, re
   await page.locator('[name=names]').fill('pump-*')
   await page.locator('[name=labels]').fill('fleet')
   await page.getByRole('checkbox', { name: 'approval' }).check()
-  await button('Make a join key').click()
+  await button('Create join key').click()
   await page.getByRole('alert').getByText('Write labels as name=value').waitFor()
   expect(await dashboard.findAccessibilityFaults()).toEqual([])
   await page.locator('[name=labels]').fill('fleet=pumps, site = north 1')
@@ -99,7 +99,7 @@ test("HTML in an agent's name and labels is escaped, and clicking a label filter
   await page.getByRole('button', { name: 'Online 1' }).waitFor()
   expect(await page.getByRole('searchbox').inputValue()).toBe(`note=${HOSTILE}`)
   await page.getByRole('link', { name: HOSTILE, exact: true }).click()
-  await page.getByText('it chose this name itself').waitFor()
+  await page.getByText('the name is self-reported').waitFor()
   expect(await page.locator('img').count()).toBe(1)
 
   await page.getByRole('link', { name: 'Endpoints' }).click()
@@ -130,7 +130,7 @@ test('agents can be approved and removed in bulk, and each failure is listed', a
   const dashboard = await openAgents(node)
   const { page } = dashboard
   const button = (name: string) => page.getByRole('button', { name, exact: true })
-  await page.getByLabel('Choose all shown').check()
+  await page.getByLabel('Select all shown').check()
   expect(await page.locator('a.name').allInnerTexts()).toEqual(['pump-2', 'pump-9', 'pump-10'])
   // Another operator is faster.
   await page.route('**/pump-9/approve*', async (route) => {
@@ -138,20 +138,20 @@ test('agents can be approved and removed in bulk, and each failure is listed', a
     await route.continue()
   })
   await button('Approve 3').click()
-  await page.getByText('Let pump-2, pump-9 and pump-10 connect?').waitFor()
+  await page.getByText('Allow pump-2, pump-9 and pump-10 to connect?').waitFor()
   await button('Approve 3').click()
   await page.getByText('Approved 2 of 3 agents.').waitFor()
   expect(await page.getByLabel('Failures').innerText()).toMatch(/^pump-9: pump-9 was removed/)
   expect(await statesOf(node)).toEqual(['gone', 'removed', 'gone'])
-  await page.getByText('1 chosen').waitFor()
-  expect(await page.getByLabel('Choose pump-9').isChecked()).toBe(true)
+  await page.getByText('1 selected').waitFor()
+  expect(await page.getByLabel('Select pump-9').isChecked()).toBe(true)
   expect(await dashboard.findAccessibilityFaults()).toEqual([])
 
   // A row that a search has hidden is not changed.
-  await page.getByLabel('Choose pump-2').check()
+  await page.getByLabel('Select pump-2').check()
   await page.getByRole('searchbox').fill('pump-10')
   await button('All 1').waitFor()
-  await page.getByLabel('Choose all shown').check()
+  await page.getByLabel('Select all shown').check()
   await button('Remove 1').click()
   await button('Remove 1').click()
   await page.getByText('Removed 1 agent.').waitFor()
@@ -167,12 +167,12 @@ test('a bulk action on agents stops when the node stops responding', async () =>
   )
   const { page } = await openAgents(node)
   await page.route('**/approve*', async (route) => route.abort())
-  await page.getByLabel('Choose all shown').check()
+  await page.getByLabel('Select all shown').check()
   await page.getByRole('button', { name: 'Approve 6' }).click()
   await page.getByRole('button', { name: 'Approve 6' }).click()
-  await page.getByText('4 failed. The node stopped responding; 2 not yet tried.').waitFor()
+  await page.getByText('4 failed. The node stopped responding; 2 skipped.').waitFor()
   await page.getByRole('button', { name: 'Dismiss' }).waitFor()
-  expect(await page.getByLabel('Choose all shown').isChecked()).toBe(true)
+  expect(await page.getByLabel('Select all shown').isChecked()).toBe(true)
 })
 
 test('join keys are listed with their use count, and a deleted key can no longer enroll agents', async () => {
@@ -243,7 +243,7 @@ test('labels can be edited for one agent or in bulk, and unedited labels are kep
 
   await page.getByRole('navigation').getByText('Agents').click()
   await page.locator('tbody').getByText(`site=${HOSTILE}`).waitFor()
-  await page.getByLabel('Choose all shown').check()
+  await page.getByLabel('Select all shown').check()
   await page.getByRole('button', { name: 'Label 2' }).click()
   await page.getByLabel('Remove fleet').click()
   await page.getByLabel('New label', { exact: true }).fill('tier')

@@ -123,13 +123,13 @@ test("the network page shows replicas, allowlists and services, and a service's 
     .getByRole('link')
     .click()
   const card = (title: string) => page.locator('.card', { hasText: title })
-  await card('Allow-list').getByText('Not known of gate-3.').waitFor()
+  await card('Allowlist').getByText('Not reported by gate-3.').waitFor()
   expect(await card('Replicas').locator('a').allInnerTexts()).toEqual([
     'gate-2',
     'gate-3',
     'gate-10',
   ])
-  expect(await card('Allow-list').locator('li').allTextContents()).toEqual([
+  expect(await card('Allowlist').locator('li').allTextContents()).toEqual([
     '10.0.0.0/24:22only gate-10',
     target,
   ])

@@ -82,7 +82,7 @@ test('the card of a killed node shows it as unreachable without a page reload', 
   const card = page.locator('[data-node=n2]')
   await card.getByText('Active', { exact: true }).waitFor()
   second.program.child.kill('SIGKILL')
-  await card.getByText('Does not respond').waitFor({ timeout: 15_000 })
+  await card.getByText('Unreachable').waitFor({ timeout: 15_000 })
   expect(await card.getAttribute('data-status')).toBe('unreachable')
 })
 
@@ -113,7 +113,7 @@ test('draining a node from the dashboard under load fails no request', async () 
   await card.getByRole('button', { name: 'Drain' }).click()
   await card.getByText('Drained').waitFor()
   await first.log.logged('upstream disconnected')
-  await card.locator('button:focus[aria-disabled=false]', { hasText: 'Take back' }).press('Enter')
+  await card.locator('button:focus[aria-disabled=false]', { hasText: 'Undrain' }).press('Enter')
   await card.getByText('Active', { exact: true }).waitFor()
   load.abort()
   await Promise.all(clients)
@@ -128,7 +128,7 @@ test('with admin auth, the dashboard asks for a token, reports an invalid one an
   const field = page.getByLabel('Token')
   await field.fill('nonsense')
   await field.press('Enter')
-  await page.getByText('The node refused the token').waitFor()
+  await page.getByText('The node rejected the token').waitFor()
   await field.fill(await signToken(key, { piko: { admin: 'read' } }))
   await field.press('Enter')
   // The token reads, and does not write.
@@ -161,19 +161,19 @@ test("the overview reports a service's 500s as failures, and the Security page l
   await startAgent({ ...node.addresses.upstream, host: '127.0.0.1' }, service)
   for (let i = 0; i < 5; i++) await send(node.addresses.proxy)
   const { page } = await openDashboard(dashboardOf(node.addresses.admin))
-  await page
-    .getByText('100 % of the requests of the last minute failed')
-    .waitFor({ timeout: 60_000 })
+  await page.getByText('100 % of requests in the last minute failed').waitFor({ timeout: 60_000 })
   const text = await page.locator('main').innerText()
   expect(text).toContain('The service responded with a 5xx')
-  expect(text).not.toMatch(/All is well|No request failed/)
+  expect(text).not.toMatch(/All is well|No requests failed/)
   await page.locator('.plot').nth(1).hover()
-  expect(await page.locator('.pointed').innerText()).toMatch(/^\d\d:\d\d:\d\d\s+in Piko 0\s+5xx \d/)
+  expect(await page.locator('.pointed').innerText()).toMatch(
+    /^\d\d:\d\d:\d\d\s+Piko errors 0\s+5xx \d/,
+  )
 
   await page.goto(`${dashboardOf(node.addresses.admin)}#/security`)
-  const first = page.locator('main section', { hasText: 'Who may use' }).locator('li').first()
+  const first = page.locator('main section', { hasText: 'Port access' }).locator('li').first()
   expect(await first.innerText()).toMatch(/^upstream port[^]*no authentication$/)
-  expect(await page.locator('main h2').first().innerText()).toBe('Who may use the ports')
+  expect(await page.locator('main h2').first().innerText()).toBe('Port access')
 })
 
 test('an invalid stored access rule is shown as a problem, and the Security page gives the reason', async () => {
@@ -188,7 +188,7 @@ test('an invalid stored access rule is shown as a problem, and the Security page
   const old = { ...record, value: { ...record.value, endpoint: 'wiki, www' } }
   await api.get('importRecords', { body: { records: [old], overwrite: true } })
   const { page } = await openDashboard(dashboardOf(node.addresses.admin))
-  await page.getByText('The rule of access old is invalid and denies all requests.').click()
+  await page.getByText('Access rule old is invalid and denies all requests.').click()
   const part = page.locator('main section', { hasText: 'Invalid rules' })
   expect(await part.innerText()).toMatch(/old[^]*endpoint is no list/)
 })

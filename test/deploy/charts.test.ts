@@ -258,8 +258,8 @@ test.each([
 })
 
 test('the chart notes warn that the admin port is read-only without auth keys', () => {
-  expect(notes('replicaCount=3')).toContain('takes no changes')
-  expect(notes(ADMIN_KEY)).not.toContain('takes no changes')
+  expect(notes('replicaCount=3')).toContain('is read-only')
+  expect(notes(ADMIN_KEY)).not.toContain('is read-only')
 })
 
 test('the generated cluster secret is random, and is not generated when existingSecret is set', () => {

@@ -43,8 +43,8 @@ test("one client's stream resets and tiny frames do not close a trusted proxy's 
   const upload = ask('192.0.2.1', '/0', 'POST')
   const bytes = Array.from({ length: 100_000 }, () => frames.data(upload, 'x'))
   wire.send(Buffer.concat(bytes), frames.data(upload, '', { end: true }))
-  expect((await wire.buildResponse(upload)).outcome).toBe('200')
-  expect((await wire.buildResponse(ask('192.0.2.2', '/0'))).outcome).toBe('200')
+  expect((await wire.responseTo(upload)).outcome).toBe('200')
+  expect((await wire.responseTo(ask('192.0.2.2', '/0'))).outcome).toBe('200')
 })
 
 test.each([
@@ -68,7 +68,7 @@ test.each([
     await wire.first(({ type }) => type === FrameType.reset)
     expect(await metricOf(node, 'piko_buffered_bytes')).toBeLessThanOrEqual(8 * 1024 * 1024)
     wire.send(frames.windowUpdate(paused, responseBytes))
-    const { outcome, body } = await wire.buildResponse(paused)
+    const { outcome, body } = await wire.responseTo(paused)
     expect([outcome, body.length]).toEqual(['200', responseBytes])
     const entry = await node.log.entry('limit exceeded', ({ limit }) => limit === BUFFERED)
     expect(entry['client-ip']).toBe('10.0.0.1')

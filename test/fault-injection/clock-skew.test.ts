@@ -106,7 +106,7 @@ describe.each([
     await stop(before)
     const ahead = await start(730 * DAY_MS)
     await ahead.program.line(
-      hasDatabase ? /730 days ahead of that of the database/ : /check the clock/,
+      hasDatabase ? /730 days ahead of that of the database/ : /check the system clock/,
     )
     await stop(ahead)
     expect(await holdings(await start())).toEqual([1, 1, 1, 1])

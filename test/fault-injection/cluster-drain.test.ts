@@ -206,7 +206,7 @@ test('the shutdown delay is capped at half of the grace period', async () => {
   const flags = ['--grace-period', '1s', '--shutdown.delay', '1h']
   const [n1] = (await startCluster(2, { flags })) as [ClusterMember, ClusterMember]
   await n1.stop()
-  expect(n1.log.injectHeaders('serving until load balancers notice')).toEqual([
+  expect(n1.log.fieldsOf('serving until load balancers notice')).toEqual([
     { 'at-most': '500ms' },
   ])
 })
@@ -253,7 +253,7 @@ test('requests and streams aborted at the end of the grace period are counted in
   await n1.stop()
   await expect(bodyOf(here as IncomingMessage)).rejects.toThrow('aborted')
   await expect(bodyOf(relayed as IncomingMessage)).rejects.toThrow('aborted')
-  const [cut] = n1.log.injectHeaders('grace period is over; cutting what is still in flight')
+  const [cut] = n1.log.fieldsOf('grace period is over; cutting what is still in flight')
   expect(cut).toEqual({ requests: 1, streams: 2 })
 })
 

@@ -35,7 +35,7 @@ const SELDOM = ['--cluster.gossip.interval', '3s']
 
 /** Whether `node` was told that an owner has no upstream of an endpoint any more. */
 function knewOf(node: ClusterMember, owner: ClusterMember): boolean {
-  const changes = node.log.injectHeaders('endpoint changed')
+  const changes = node.log.fieldsOf('endpoint changed')
   return changes.some((fields) => fields['node-id'] === owner.id && fields['upstreams'] === 0)
 }
 
@@ -105,7 +105,7 @@ test('requests avoid a killed node before it is declared dead, and each POST is 
   expect(n3.log.count('relay session lost')).toBeGreaterThan(0)
   const retries = await metricOf(n3, 'piko_proxy_retries_total{result="sent"}')
   const logged = n3.log
-    .injectHeaders('request')
+    .fieldsOf('request')
     .map(({ request }) => request as { attempts?: number })
   const again = logged.reduce((sum, { attempts = 1 }) => sum + attempts - 1, 0)
   // None if the loss of an earlier relay session was noticed before the first request.
@@ -198,8 +198,8 @@ const DECLINED = 'piko_upstreams_declined_total'
 test.each<[string, 0 | 2, 0, 0 | 1]>([
   ['this node', 0, 0, 0],
   ['another node', 2, 0, 0],
-  ['this node, with the healthy one on another', 0, 0, 1],
-  ['another node, with the healthy one on a third', 2, 0, 1],
+  ['this node, and the healthy upstream is on another', 0, 0, 1],
+  ['another node, and the healthy upstream is on a third', 2, 0, 1],
 ])(
   'an upstream that cannot reach its service is taken out of rotation when it is on %s',
   async (_name, edge, sick, sound) => {

@@ -151,7 +151,7 @@ class World {
 }
 
 async function metricOfAgent({ log }: RunningAgent): Promise<number> {
-  const [serving] = log.injectHeaders('serving metrics')
+  const [serving] = log.fieldsOf('serving metrics')
   const page = await fetch(`http://127.0.0.1:${String(serving?.['port'])}/metrics`)
   const line = /^piko_agent_listeners_on_one_node (\d+)$/m.exec(await page.text())
   return Number(line?.[1])

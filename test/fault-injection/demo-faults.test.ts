@@ -41,7 +41,7 @@ test('the demo exits with an error when an agent dies', async () => {
   process.kill(await pidOf(demo, 'agent-1'), 'SIGKILL')
   const { code, stderr } = await demo.ended
   expect(code).toBe(1)
-  expect(stderr).toContain('agent-1 ended unexpectedly (SIGKILL)')
+  expect(stderr).toContain('agent-1 exited unexpectedly (SIGKILL)')
   expect(pids.map(isAlive)).toEqual(all(false))
 })
 
@@ -57,7 +57,7 @@ test('when the cluster process is killed, the demo exits with an error and the n
   process.kill(await pidOf(demo, 'cluster'), 'SIGKILL')
   const { code, stderr } = await demo.ended
   expect(code).toBe(1)
-  expect(stderr).toContain('cluster ended unexpectedly (SIGKILL)')
+  expect(stderr).toContain('cluster exited unexpectedly (SIGKILL)')
   // The admin port is the last that a node closes.
   await Promise.all(admins.map(async (admin) => admin.ending()))
 })

@@ -63,21 +63,21 @@ test('HTTP/2: oversized headers and malformed frames are rejected without bannin
   ]
   const fullJar = await dialHttp2(proxy)
   fullJar.send(...get(1, 180))
-  expect((await fullJar.buildResponse(1)).outcome).toBe('goaway 11')
+  expect((await fullJar.responseTo(1)).outcome).toBe('goaway 11')
   const broken = await Promise.all(Array.from({ length: 30 }, async () => dialHttp2(proxy)))
   for (const client of broken) client.send(frames.data(5, 'of no stream'))
-  await Promise.all(broken.map(async (client) => client.buildResponse(5)))
+  await Promise.all(broken.map(async (client) => client.responseTo(5)))
   const page = await dialHttp2(proxy)
   onTestFinished(() => void page.socket.destroy())
   const ids = Array.from({ length: 150 }, (_, i) => 2 * i + 1)
   for (const id of ids) page.send(...get(id, 20))
-  const responses = await Promise.all(ids.map(async (id) => page.buildResponse(id)))
+  const responses = await Promise.all(ids.map(async (id) => page.responseTo(id)))
   expect(responses.map(({ outcome }) => outcome)).toEqual(ids.map(() => '431'))
   await expect.poll(async () => count('proxy.http.max_header_bytes')).toBe(1 + ids.length)
   const later = await dialHttp2(proxy)
   onTestFinished(() => void later.socket.destroy())
   later.send(frames.head(1, http2Head('GET', '/'), { end: true }))
-  expect((await later.buildResponse(1)).outcome).toBe('502')
+  expect((await later.responseTo(1)).outcome).toBe('502')
   expect([await count('flood'), await count('proxy.limits.flood_ban')]).toEqual([0, 0])
 })
 
@@ -87,7 +87,7 @@ test('HTTP/2: a DATA frame on a stream that was never opened closes the connecti
   const closed = new Promise((resolve) => client.socket.once('close', resolve))
   client.send(frames.data(5, 'of a stream that was never opened'))
   await closed
-  expect(node.log.injectHeaders('request refused')).toMatchObject([
+  expect(node.log.fieldsOf('request refused')).toMatchObject([
     { reason: 'malformed http/2 frames' },
   ])
 })

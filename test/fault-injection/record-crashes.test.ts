@@ -121,7 +121,7 @@ describe('PostgreSQL outage', () => {
       expect([await admits(late, 'before'), await admits(late, 'valid')]).toEqual([false, true])
     }
     await Promise.all([traffic(OUTAGE_SECONDS * 1_000), outage()])
-    const back = entry.program.nextLine(/"database in use"/)
+    const back = entry.program.nextLine(/"connected to the database"/)
     await Promise.all([traffic(2_000), postgres.start(), back])
     await revoke(entry, 'after')
     expect([failed, await admits(owner, 'after')]).toEqual([[], false])

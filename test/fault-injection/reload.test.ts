@@ -91,7 +91,7 @@ test('an invalid config file keeps the old config active, and settings that need
   replace(file, serverYaml('timout: 1s'))
   await program.line(/"problem":"proxy: unknown key \\"timout\\"","did-you-mean":"timeout"/)
   await expect.poll(isReloaded).toBe(false)
-  await program.line(/configuration not reloaded; the old one stays in force/)
+  await program.line(/configuration not reloaded; the old one stays in effect/)
   expect(await ask(proxyPort, 'unserved')).toMatch(/^502 /)
   replace(file, serverYaml('http: { max_header_bytes: 2048 }'))
   await program.line(/need a restart.*"settings":\["proxy.http.max_header_bytes"\]/)

@@ -56,7 +56,7 @@ class Writer {
   constructor(node, generator) {
     this.node = node
     this.generator = generator
-    storeOf(node).follow((records) => this.recent.push(...records))
+    storeOf(node).subscribe((records) => this.recent.push(...records))
   }
 
   /** Resolves with whether the request has changed a record. */
@@ -99,7 +99,7 @@ class Writer {
   /** What a node holds of the changed records: nothing for one that is deleted. */
   heldBy(node) {
     return Array.from(this.changed.values(), (id) => {
-      const { value, expiresAtMs } = storeOf(node).inForce(id) ?? {}
+      const { value, expiresAtMs } = storeOf(node).getActive(id) ?? {}
       return { ...id, value, expiresAtMs }
     })
   }
@@ -155,7 +155,7 @@ describe.each(['state_dir', 'PostgreSQL'])('acknowledged writes with %s', (store
     await backUp('export', late)
     await Promise.all([peer.stop(), late.stop()])
     // The copy is what a crash leaves. It is made in the saver's queue, while no write runs.
-    await storeOf(node).replica.saver.calls.run(async () =>
+    await storeOf(node).replica.saver.storageQueue.run(async () =>
       cpSync(folder, crashed, { recursive: true }),
     )
     await node.stop()

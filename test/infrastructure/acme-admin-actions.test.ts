@@ -115,7 +115,7 @@ test('a config change resets the failure backoff but not a CA rate limit, which 
   await shows(third, { state: 'valid' }, 'app.other.test')
   await shows(third, { failures: 8 })
   const { stderr } = await admin(third, 'renew', WILDCARD)
-  expect(stderr).toMatch(/warning: the CA has asked Piko to wait until .* too many/)
+  expect(stderr).toMatch(/warning: the CA is rate-limiting orders until .* too many/)
   await shows(third, { state: 'valid' })
 })
 

@@ -181,7 +181,10 @@ const HABITS = {
       if (resource === 'order-plz') await scene.deactivateAccount().catch(() => {})
       return pass()
     },
-    causes: [/deactivated/, ...times(2, /the new account is dead too, .*deactivated/)],
+    causes: [
+      /deactivated/,
+      ...times(2, /the replacement ACME account is also unusable; .*deactivated/),
+    ],
     shows: { state: 'failing' },
     orders: 0,
     accounts: 2,
@@ -213,7 +216,7 @@ const HABITS = {
     habit: async (scene, { resource }, pass) => {
       if (!isAdvice(resource) || !isFirstOrder()) return pass()
       const { chain, key } = scene.records.get(CERTIFICATE, NAME).value
-      await (await scene.authority.client()).revoke(chain, key, 0, signal)
+      await (await scene.authority.getClient()).revoke(chain, key, 0, signal)
       return pass()
     },
     issued: 2,

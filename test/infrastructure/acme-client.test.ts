@@ -197,7 +197,13 @@ const stuck =
   }
 
 test.each([
-  ['authZ', stuck('pending'), 100, 'undecided', 'not decided on the http-01 challenge'],
+  [
+    'authZ',
+    stuck('pending'),
+    100,
+    'undecided',
+    'waiting for the CA to validate the http-01 challenge',
+  ],
   ['authZ', stuck('pending', { error: { detail: 'no route' } }), 20, 'validation', 'no route'],
   ['finalize-order', stuck('processing'), 100, 'timeout', 'still processing'],
 ])(
@@ -271,7 +277,7 @@ test('AcmeClient: orders only a profile that the CA offers, and selects the pref
   const client = newClient({}, rich)
   const order = (wishes: object) => client.order(['wish.test'], http, wishes)
   await expect(order({ profile: 'month' })).rejects.toThrow(
-    'no profile month; it offers default, week',
+    'does not offer the profile month; available profiles: default, week',
   )
   const [[usual], [preferredChain]] = [getRootNames(rich.rootPem), getRootNames(await rich.root(2))]
   expect(preferredChain).not.toBe(usual)
@@ -310,11 +316,15 @@ test.each([
   ['dir', () => ({ body: ' '.repeat(256 * 1_024 + 1) }), 'too large'],
   ['dir', () => ({ status: 302 }), 'responded with 302'],
   ['order-plz', () => ({ headers: {} }), 'no valid order URL'],
-  ['authZ', replacing('bad.test', 'other.test'), 'no valid name'],
+  ['authZ', replacing('bad.test', 'other.test'), 'no valid identifier in the authorization'],
   ['authZ', replacing(/"token": "/g, '"token": "../'), 'no valid token'],
   ['authZ', replacing('http-01', 'http-02'), 'offers no http-01 challenge for bad.test'],
-  ['certZ', () => ({ body: other.cert }), 'is for another key'],
-  ['certZ', ({ body }) => ({ body: `${String(body)}${other.key}` }), 'other than certificates'],
+  ['certZ', () => ({ body: other.cert }), 'does not match the private key'],
+  [
+    'certZ',
+    ({ body }) => ({ body: `${String(body)}${other.key}` }),
+    'a PEM block that is not a certificate',
+  ],
 ])(
   'AcmeClient: rejects an invalid response to the %s request (%#)',
   async (resource, edit, message) => {

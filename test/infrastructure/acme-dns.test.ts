@@ -60,7 +60,7 @@ test('createDnsSolver: a hook validates a wildcard and its base domain, after th
   expect(pebble.requests[first]!.timeMs - pebble.requests[first - 1]!.timeMs).toBeGreaterThan(990)
   const error = await order(pebble, NAMES, { hook: '/bin/false' }).catch(describeError)
   expect(error).toBe(
-    'cannot publish the dns-01 challenge: the hook /bin/false ended with exit code 1',
+    'cannot publish the dns-01 challenge: the hook /bin/false failed with exit code 1',
   )
 })
 
@@ -114,9 +114,9 @@ test('createDnsSolver: writes the TXT records at the configured target name', as
 })
 
 test.each([
-  [{ keySecret: new SecretText('d3Jvbmc=') }, {}, 'another secret for the key (BADSIG)'],
-  [{ keyName: 'other' }, {}, 'no key of this name and algorithm (BADKEY)'],
-  [{ keyName: 'a..b' }, {}, 'a..b is not a DNS name'],
+  [{ keySecret: new SecretText('d3Jvbmc=') }, {}, "secret does not match the server's (BADSIG)"],
+  [{ keyName: 'other' }, {}, 'does not know this TSIG key name and algorithm (BADKEY)'],
+  [{ keyName: 'a..b' }, {}, 'a..b is not a valid DNS name'],
   [{}, { name: 'a.fixed.test.' }, 'REFUSED for the zone fixed.test.'],
   [{}, { name: 'a.other.test.' }, 'no zone for a.other.test.'],
   [{ zone: 'example.test' }, { name: 'a.other.test.' }, 'NOTZONE'],
@@ -156,9 +156,9 @@ test('updateZone: rejects replayed, tampered, unsigned and malformed responses',
   let first: Buffer | undefined
   const replaying = await relayed((response) => (first ??= response))
   expect(await update(replaying)).toBeUndefined()
-  expect(await update(replaying, { value: 'two' })).toContain('wrong signature')
+  expect(await update(replaying, { value: 'two' })).toContain('invalid signature')
   const succeeding = await relayed((response) => response.fill(0, 3, 4))
-  expect(await update(succeeding, { name: 'a.other.test.' })).toContain('wrong signature')
+  expect(await update(succeeding, { name: 'a.other.test.' })).toContain('invalid signature')
   const unsigned = await relayed((response) =>
     response.subarray(0, readResponse(response).records.at(-1)!.start).fill(0, 10, 12),
   )

@@ -161,7 +161,7 @@ test('a failed challenge falls back to another challenge type', async () => {
   const flags = [...flagsOf(pebble), `--proxy.redirect-addr=127.0.0.1:${pebble.httpPort}`]
   const node = await startMember('n1', [...flags, '--proxy.public-url=https://piko.test'])
   await shows(node, 'piko.test', { state: 'valid' })
-  const types = node.log.injectHeaders('ordering certificate').map(({ challenge }) => challenge)
+  const types = node.log.fieldsOf('ordering certificate').map(({ challenge }) => challenge)
   expect(types).toEqual(['tls-alpn-01', 'http-01'])
 })
 
@@ -184,7 +184,7 @@ test('HTTP-01 succeeds through a redirect to an HTTPS port that has no certifica
   await shows(node, 'piko.test', { state: 'valid' })
   expect(await visit(node, pebble, 'piko.test')).toBe(401)
   expect(pebble.requests.map(({ payload }) => payload?.profile)).toContain('default')
-  expect(node.log.count('the CA does not offer acme.preferred_chain')).toBe(1)
+  expect(node.log.count('the CA does not offer the chain named in acme.preferred_chain')).toBe(1)
 })
 
 test('a stored account without a URL is kept, and its URL is filled in', async () => {
@@ -254,7 +254,9 @@ test('during a rolling switch to another CA, nodes with the old config do not re
   const n1 = await startMember('n1', [...flagsOf(before), ...byDns(before)])
   await n1.log.logged('certificate issued')
   await startMember('n2', [...flagsOf(after), ...byDns(after), joining(n1)])
-  await n1.log.logged('a newer node has another acme.directory, and orders the certificates')
+  await n1.log.logged(
+    'not ordering certificates, because a newer node uses a different acme.directory',
+  )
   await eventually(async () => expect(await visit(n1, after, 'a.piko.test')).toBe(502))
   expect([before.orderCount(), after.orderCount()]).toEqual([1, 1])
 })

@@ -130,14 +130,14 @@ test('a host removed from the allowlist is disconnected even if the cluster is u
   expect(await backendOf()).toBe(backend)
 
   // YAML reads a list whose last entry was struck as null.
-  const warned = agent.nextLine(/the allow-list is empty/)
+  const warned = agent.nextLine(/the allowlist is empty/)
   await change({ allow: null, timeout: '9s' })
   await warned
   expect([await reachesStruck(), await toStruck()]).toEqual([false, ''])
 
   await change({ allow: [struck], timeout: '9s' })
   await session(urls.struckUrl)
-  const closed = agent.nextLine(/the allow-list is empty/)
+  const closed = agent.nextLine(/the allowlist is empty/)
   urls.write(undefined)
   await closed
   expect([await reachesStruck(), await toStruck()]).toEqual([false, ''])

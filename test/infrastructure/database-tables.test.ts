@@ -96,7 +96,7 @@ test('a node warns when an unknown node with the same secret writes to the table
   const [{ url }, logger] = [await startPostgres(), new RecordingLogger()]
   const [node, twin] = [await load(url, 'a', logger), await load(url, 'a')]
   await node.put(BLOCK, 'orders', {})
-  expect(logger.messages).toEqual(['database in use'])
+  expect(logger.messages).toEqual(['connected to the database'])
   await twin.put(BLOCK, 'users', {})
   await eventually(() => expect(logger.messages).toContain('an unknown node writes to the tables'))
 })
@@ -106,8 +106,8 @@ test('a node whose tables belong to another cluster stays unready, and logs how 
   const flags = (letter: string) => [`--state-url=${url}`, `--cluster.secret=${letter.repeat(32)}`]
   await (await startMember('n1', flags('a'))).stop()
   const { log } = beginServer(flags('b'))
-  await log.entry('waiting for the database, or for a node that serves', () => true)
-  expect(log.injectHeaders('database not available; retrying')).toMatchObject([
+  await log.entry('waiting to load records from the database or from a ready node', () => true)
+  expect(log.fieldsOf('database not available; retrying')).toMatchObject([
     { remedy: expect.stringContaining('previous_secrets') },
   ])
   await startMember('n2', [...flags('c'), `--cluster.previous-secrets=${'a'.repeat(32)}`])
@@ -142,7 +142,7 @@ test('a database user without migration privileges gets a warning, and works bef
     GRANT SELECT, INSERT, UPDATE, DELETE ON ${TABLES} TO piko; INSERT INTO piko_head VALUES (3)`)
   const [url, logger] = [postgres.url.replace('postgres@', 'piko@'), new RecordingLogger()]
   await (await load(url, 'a', logger)).put(BLOCK, 'orders', {})
-  expect(logger.messages).toEqual(['the tables are not migrated', 'database in use'])
+  expect(logger.messages).toEqual(['the tables are not migrated', 'connected to the database'])
   await load(postgres.url)
   await (await load(url)).put(BLOCK, 'users', {})
   await expect((await load(url, 'b')).put(BLOCK, 'x', {})).rejects.toThrow('another cluster')
@@ -311,7 +311,11 @@ test('an idle node reports each kind of database failure with a remedy, until th
     await expect(node.put(BLOCK, 'users', {})).rejects.toThrow('disk_full')
   }
   for (const [cause, remedy, end] of [
-    [async () => postgres.stop(), /that the database runs/, async () => postgres.start()],
+    [
+      async () => postgres.stop(),
+      /that the database in state_url is running/,
+      async () => postgres.start(),
+    ],
     [setting('on'), /default_transaction_read_only/, setting('off')],
     [restart(() => writeFileSync(signal, '')), /the primary/, restart(() => rmSync(signal))],
     [
@@ -319,11 +323,11 @@ test('an idle node reports each kind of database failure with a remedy, until th
       /grant/,
       sql('GRANT ALL ON piko_records TO piko'),
     ],
-    [fill, /make room/, sql('DROP TRIGGER quota ON piko_records')],
+    [fill, /free up disk space/, sql('DROP TRIGGER quota ON piko_records')],
     [sql(`UPDATE piko_records SET record = '{'`), /DELETE FROM/, sql('DELETE FROM piko_records')],
     [
       sql('REVOKE INSERT ON piko_head FROM piko; DELETE FROM piko_head'),
-      /insert into piko_head/,
+      /INSERT and DELETE on piko_head/,
       sql('GRANT ALL ON piko_head TO piko'),
     ],
   ] as const) {

@@ -58,8 +58,11 @@ test('while the database is down, writes get 503, and a new node loads records f
   expect(await api(n2, '/usage')).toMatchObject({ missing_nodes: [{ id: '(database)' }] })
 
   const alone = beginServer(flags)
-  await alone.log.entry('waiting for the database, or for a node that serves', () => true)
-  expect(alone.log.injectHeaders('node started')).toEqual([])
+  await alone.log.entry(
+    'waiting to load records from the database or from a ready node',
+    () => true,
+  )
+  expect(alone.log.fieldsOf('node started')).toEqual([])
   await postgres.start()
   expect(await api({ addresses: await alone.started }, '/tokens/revocations')).toMatchObject(
     ONE_REVOCATION,
@@ -67,7 +70,7 @@ test('while the database is down, writes get 503, and a new node loads records f
   await eventually(async () => {
     expect(await api(n2, '/tokens/revoke', { jti: 'b' })).toMatchObject({ status: 200 })
   })
-  expect(JSON.stringify(n1.log.injectHeaders('database not available; retrying'))).not.toContain(
+  expect(JSON.stringify(n1.log.fieldsOf('database not available; retrying'))).not.toContain(
     'ssword',
   )
 })

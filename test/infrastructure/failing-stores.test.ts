@@ -95,7 +95,7 @@ async function follow({ name, node, code, fail, mend }, prometheus) {
   const slowly = { interval: 1_000, message: name }
   const { page, faults } = await openDashboard(`http://${instance}/ui/`)
   await page.getByText('Connect your first service').waitFor()
-  expect((await doctor()).stdout).toContain('No problem was found')
+  expect((await doctor()).stdout).toContain('No problems found')
 
   await fail()
   const failed = { code: 1, stdout: expect.stringContaining(code) }

@@ -50,7 +50,7 @@ test('the demo reports a port that is already in use once, and leaves no process
 })
 
 test.each([
-  [['--proxy-port', 'http'], '--proxy-port: http is not a port'],
+  [['--proxy-port', 'http'], '--proxy-port must be an integer from 0 to 65535, but got "http"'],
   [['--prox-port', '1'], "Unknown option '--prox-port'"],
 ])('the demo rejects the arguments %s and prints its usage', async (args, message) => {
   const demo = new RunningProgram(['--import', 'tsx', 'examples/demo/main.ts', ...args])

@@ -5,14 +5,18 @@ import type { Build } from './build.ts'
 /** Up to 0.3.0 the list is a constant. */
 type Listed = { COMMANDS: readonly Command[] } | { allCommands(): Promise<readonly Command[]> }
 
+/** Earlier releases export `getChildren` as `childrenOf`. */
+type Schema = { childrenOf: typeof getChildren } | { getChildren: typeof getChildren }
+
 /** The commands of a build in each spelling, and their flags with choices and defaults. */
 export async function commandFacts(build: Build): Promise<string[]> {
   const listed = build.load('commands') as Listed
   const commands = 'COMMANDS' in listed ? listed.COMMANDS : await listed.allCommands()
-  const schema = build.load('section') as { childrenOf: typeof getChildren }
+  const schema = build.load('section') as Schema
+  const listChildren = 'childrenOf' in schema ? schema.childrenOf : schema.getChildren
 
   function* flags(parent: Section, prefix: string): Generator<string> {
-    for (const { name, setting } of schema.childrenOf(parent)) {
+    for (const { name, setting } of listChildren(parent)) {
       if (setting.node === 'items' || setting.options.yamlOnly === true) continue
       for (const spelling of [name, ...(setting.options.aliases ?? [])]) {
         const flag = `${prefix}${spelling.replaceAll('_', '-')}`

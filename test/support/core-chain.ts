@@ -20,7 +20,7 @@ import { header } from './yamux-world.ts'
 const TURN_MS = 2
 const HTTP2 = { ...DEFAULT_CONNECTION_CONFIG, streamsMax: 1_000, heldBytesMax: Infinity }
 const POST = { method: 'POST', scheme: 'http', path: '/', headers: [] }
-const OK = { status: 200, fields: [] }
+const OK = { status: 200, headers: [] }
 
 /** What the node's tunnel may hold. */
 export const HELD_BYTES_MAX = 8 * 1024 * 1024

@@ -67,7 +67,7 @@ export class Http2Wire {
    * Waits for the end of a stream. The outcome is the status of the response, or the code of the
    * RST_STREAM or GOAWAY in its place.
    */
-  async buildResponse(streamId: number): Promise<{ outcome: string; body: string }> {
+  async responseTo(streamId: number): Promise<{ outcome: string; body: string }> {
     const last = await this.first(
       ({ type, flags, id }) =>
         (id === streamId && (type === FrameType.reset || isEnd(type, flags))) ||

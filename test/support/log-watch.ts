@@ -69,7 +69,7 @@ export class LogWatch implements Logger {
   }
 
   /** The fields of all entries with this message. */
-  injectHeaders(message: string): LogFields[] {
+  fieldsOf(message: string): LogFields[] {
     return this.root.messages
       .filter((entry) => entry.message === message)
       .map(({ fields }) => fields)
@@ -90,7 +90,7 @@ export class LogWatch implements Logger {
     message: string,
     fits: (fields: LogFields) => boolean = () => true,
   ): Promise<LogFields> {
-    return this.until(() => this.injectHeaders(message).find(fits))
+    return this.until(() => this.fieldsOf(message).find(fits))
   }
 
   /** Resolves when a message or one of its fields contains the text. */

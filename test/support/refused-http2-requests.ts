@@ -32,9 +32,12 @@ const at = (authority: string) => [METHOD, SCHEME, PATH, [':authority', authorit
 
 /** Heads that get a 400, and whose stream is reset behind it. */
 const MALFORMED: readonly Head[] = [
-  ['both framings', post(['content-length', '5'], ['transfer-encoding', 'chunked'])],
+  [
+    'Content-Length with Transfer-Encoding',
+    post(['content-length', '5'], ['transfer-encoding', 'chunked']),
+  ],
   ['two Content-Lengths', post(['content-length', '0'], ['content-length', '5'])],
-  ['a Content-Length that is no number', post(['content-length', '+5'])],
+  ['a non-numeric Content-Length', post(['content-length', '+5'])],
   ['TE: chunked', post(['te', 'chunked'])],
   ['a space in :path', to('/path HTTP/1.1')],
   ['a request in :path', to(`/ HTTP/1.1\r\nHost: a\r\n\r\n${INSIDE}`)],
@@ -48,9 +51,9 @@ const MALFORMED: readonly Head[] = [
   ['no :method', [SCHEME, PATH, AUTHORITY, TO]],
   ['no :scheme', [METHOD, PATH, AUTHORITY, TO]],
   ['no :path', [METHOD, SCHEME, AUTHORITY, TO]],
-  ['two Hosts', [METHOD, SCHEME, PATH, TO, ['host', 'a.example'], ['host', 'b.example']]],
-  ['a pseudo-field behind a field', [METHOD, SCHEME, TO, PATH, AUTHORITY]],
-  ['an unknown pseudo-field', [METHOD, SCHEME, PATH, AUTHORITY, [':x', 'y'], TO]],
+  ['two Host headers', [METHOD, SCHEME, PATH, TO, ['host', 'a.example'], ['host', 'b.example']]],
+  ['a pseudo-header after a regular header', [METHOD, SCHEME, TO, PATH, AUTHORITY]],
+  ['an unknown pseudo-header', [METHOD, SCHEME, PATH, AUTHORITY, [':x', 'y'], TO]],
   ['an upper-case name', post(['X-Upper', 'a'])],
   ['Connection', post(['connection', 'close'])],
   ['Keep-Alive', post(['keep-alive', 'timeout=5'])],
@@ -62,22 +65,22 @@ const MALFORMED: readonly Head[] = [
   ['NUL in a value', post(['x', 'y\0z'])],
   ['CR LF in a name', post([`x: y\r\n\r\n${INSIDE.toLowerCase()}`, 'z'])],
   ['a colon in a name', post(['host: b.example\r\nx', 'y'])],
-  ['a length with a blank that the body lacks', post(['content-length', ' 5'])],
-  ['TE: chunked behind a blank', post(['te', ' chunked'])],
+  ['a space-padded Content-Length without a body', post(['content-length', ' 5'])],
+  ['TE: chunked with a leading space', post(['te', ' chunked'])],
 ]
 
 /** Heads that are served without their blanks. */
 const TRIMMED: readonly Head[] = [
-  ['a blank before a value', post(['if-match', ' "a"'])],
-  ['a blank behind a value', post(['if-match', '"a"\t'])],
+  ['whitespace before a value', post(['if-match', ' "a"'])],
+  ['whitespace after a value', post(['if-match', '"a"\t'])],
 ]
 
 /** Heads that get a 400. */
 const REFUSED: readonly Head[] = [
-  ['another scheme', [METHOD, [':scheme', 'ftp'], PATH, AUTHORITY, TO]],
+  ['an unsupported scheme', [METHOD, [':scheme', 'ftp'], PATH, AUTHORITY, TO]],
   ['CONNECT', [[':method', 'CONNECT'], AUTHORITY, TO]],
-  ['Host against :authority', post(['host', 'b.example'])],
-  ['a user in :authority', at('u@a.example')],
+  ['a Host that differs from :authority', post(['host', 'b.example'])],
+  ['userinfo in :authority', at('u@a.example')],
   ['neither :authority nor Host', [METHOD, SCHEME, PATH, TO]],
 ]
 
@@ -88,7 +91,7 @@ type Body = Omit<Http2Attempt, 'frames'> & {
 }
 
 const TOO_LONG: Body = {
-  name: 'a request behind the length of a body',
+  name: 'a request smuggled beyond Content-Length',
   head: [['content-length', '2']],
   body: `hi${INSIDE}`,
   outcome: PROTOCOL_ERROR,
@@ -99,7 +102,7 @@ const TOO_LONG: Body = {
 const BODIES: readonly Body[] = [
   TOO_LONG,
   {
-    name: 'a body that is shorter than its length',
+    name: 'a body shorter than its Content-Length',
     head: [['content-length', '99']],
     body: INSIDE,
     outcome: PROTOCOL_ERROR,
@@ -119,14 +122,14 @@ const BODIES: readonly Body[] = [
     reachesService: 'perhaps',
   },
   {
-    name: 'a framing in the trailers',
+    name: 'Transfer-Encoding in the trailers',
     body: 'hi',
     trailers: [['transfer-encoding', 'chunked']],
     outcome: PROTOCOL_ERROR,
     reachesService: 'perhaps',
   },
   {
-    name: 'a pseudo-field in the trailers',
+    name: 'a pseudo-header in the trailers',
     body: 'hi',
     trailers: [PATH],
     outcome: PROTOCOL_ERROR,

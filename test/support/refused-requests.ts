@@ -22,7 +22,7 @@ const chunked = (body: string) => post('Transfer-Encoding: chunked\r\n', body)
 
 /** Requests that a parser cannot read, or that two parsers could read differently. */
 const MALFORMED: readonly (readonly [name: string, bytes: string])[] = [
-  ['two Hosts', get(`${TO}Host: b.example\r\n`)],
+  ['two Host headers', get(`${TO}Host: b.example\r\n`)],
   ['the same Host twice', get(`${TO}Host: a.example\r\n`)],
   ['an invalid Host', get('Host: my-endpoint.a,b\r\n')],
   ['no Host', get(`x-piko-endpoint: ${ENDPOINT}\r\n`)],
@@ -33,14 +33,17 @@ const MALFORMED: readonly (readonly [name: string, bytes: string])[] = [
     'two Transfer-Encodings',
     post('Transfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n', '0\r\n\r\n'),
   ],
-  ['both framings', post('Content-Length: 5\r\nTransfer-Encoding: chunked\r\n', '0\r\n\r\n')],
+  [
+    'Content-Length with Transfer-Encoding',
+    post('Content-Length: 5\r\nTransfer-Encoding: chunked\r\n', '0\r\n\r\n'),
+  ],
   ['GET *', get(TO, '*')],
-  ['another scheme', get(TO, 'ftp://a.example/')],
-  ['a field without a colon', get(`${TO}X\r\n`)],
+  ['an unsupported scheme', get(TO, 'ftp://a.example/')],
+  ['a header without a colon', get(`${TO}X\r\n`)],
   ['a bare line feed', get(`${TO}X: y\nZ: z\r\n`)],
-  ['no HTTP', '\x16\x03\x01\x02\x00\r\n\r\n'],
+  ['non-HTTP bytes', '\x16\x03\x01\x02\x00\r\n\r\n'],
   ['a malformed chunk', chunked('2\r\nhi\r\nx\r\n')],
-  ['an endless chunk', chunked('2\r\nhi!\r\n')],
+  ['a chunk longer than its declared size', chunked('2\r\nhi!\r\n')],
   ['a malformed upgrade', get(`Host: a,b\r\n${UPGRADE}`)],
   ['CONNECT', 'CONNECT a.example:443 HTTP/1.1\r\nHost: a.example:443\r\n\r\n'],
 ]
@@ -48,14 +51,14 @@ const MALFORMED: readonly (readonly [name: string, bytes: string])[] = [
 /** A request for each rule by which every port refuses requests. */
 export const REFUSED_ANYWHERE: readonly LastMessage[] = [
   ...MALFORMED.map(([name, bytes]) => ({ name, bytes, status: 400 })),
-  { name: 'too many fields', bytes: get(`${TO}${MANY_FIELDS}`), status: 431 },
-  { name: 'too large a head', bytes: get(`${TO}X: ${'x'.repeat(70_000)}\r\n`), status: 431 },
+  { name: 'too many headers', bytes: get(`${TO}${MANY_FIELDS}`), status: 431 },
+  { name: 'an oversized header', bytes: get(`${TO}X: ${'x'.repeat(70_000)}\r\n`), status: 431 },
   {
-    name: 'too large a chunk extension',
+    name: 'an oversized chunk extension',
     bytes: chunked(`2;${'x'.repeat(20_000)}\r\nhi\r\n`),
     status: 413,
   },
-  { name: 'an unknown expectation', bytes: get(`${TO}Expect: 200-maybe\r\n`), status: 417 },
+  { name: 'an unknown Expect value', bytes: get(`${TO}Expect: 200-maybe\r\n`), status: 417 },
 ]
 
 /** Requests in which the proxy port finds no route. */
@@ -76,17 +79,17 @@ export const REFUSED_MESSAGES: readonly LastMessage[] = [
   ...UNROUTABLE.map(([name, bytes]) => ({ name, bytes, status: 400 })),
   { name: 'a plain request on the TCP route', bytes: get(TO, TCP_ROUTE), status: 426 },
   {
-    name: 'a TCP handshake of another version',
+    name: 'a TCP handshake with an unsupported WebSocket version',
     bytes: get(`${TO}${UPGRADE}${KEY}Sec-WebSocket-Version: 12\r\n`, TCP_ROUTE),
     status: 426,
   },
   {
-    name: 'a TCP connection to nowhere',
+    name: 'a TCP connection to an unknown endpoint',
     bytes: get(`${TO}${UPGRADE}${KEY}Sec-WebSocket-Version: 13\r\n`, '/_piko/v1/tcp/nowhere'),
     status: 502,
   },
   {
-    name: 'an upgrade to nowhere',
+    name: 'an upgrade to an unknown endpoint',
     bytes: get(`Host: nowhere.example\r\n${UPGRADE}`),
     status: 502,
   },
@@ -96,17 +99,17 @@ export const REFUSED_MESSAGES: readonly LastMessage[] = [
 export const LAST_MESSAGES: readonly LastMessage[] = [
   ...REFUSED_MESSAGES,
   {
-    name: 'an upgrade that the service refuses, the last of its connection',
+    name: 'an upgrade with Connection: close that the service rejects',
     bytes: get(`${TO}${UPGRADE}Connection: close\r\n`),
     status: 403,
   },
   {
-    name: 'a body that was never asked for',
+    name: 'a body withheld because no 100 Continue was sent',
     bytes: post('Expect: 100-continue\r\nContent-Length: 5\r\n', ''),
     status: 401,
   },
   {
-    name: 'a body that came unasked',
+    name: 'a body sent without waiting for 100 Continue',
     bytes: post('Expect: 100-continue\r\nContent-Length: 5\r\n', 'hello'),
     status: 401,
   },

@@ -10,7 +10,7 @@ import type { Wire } from './wire.ts'
 /** The ways from a client to a service: each function starts one and returns its proxy port. */
 export const WAYS: readonly (readonly [string, (service: RawService) => Promise<HostPort>])[] = [
   [
-    'own node',
+    'local node',
     async (service) => {
       const node = await startServer()
       await startAgent(node.addresses.upstream, service)

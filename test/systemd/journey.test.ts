@@ -153,7 +153,7 @@ describe('a node set up by piko init, with agents from the one-line installer', 
     // A second run upgrades, and needs no key.
     expect(await pump.must(`rm key; ${line}`)).toContain('It is ready')
     const other = await pump.run(`${line} --connect.name pump-0`)
-    expect(other.output).toContain('give another one its own --name')
+    expect(other.output).toContain('use a different --name for another agent')
   })
 
   test('a request over verified HTTPS, an access rule, a block and a backup all work', async () => {

@@ -9,7 +9,7 @@ const perEndpoint = (expression: string) => ({
   '{{endpoint}}': sumBy('endpoint', expression),
 })
 
-/** Restricts a metric that nodes also export to agent instances. */
+/** Filters an expression to agent instances. Needed for metrics that nodes also export. */
 const onlyAgents = (expression: string) =>
   `${expression} and on (job, instance) ${series('piko_agent_listeners_on_one_node')}`
 
@@ -80,9 +80,9 @@ const SUMMARY_PANELS = [
   stat({
     title: 'On one node only',
     description:
-      'Listeners whose tunnels all go to the same node even though the cluster has others, ' +
-      'so losing that node would interrupt them. The load balancer in front of port 8001 ' +
-      'keeps choosing the same node.',
+      'Listeners whose tunnels all go to the same node even though the cluster has others. ' +
+        'Losing that node would interrupt them. This happens when the load balancer in front ' +
+        'of port 8001 keeps choosing the same node.',
     unit: 'short',
     queries: { listeners: `sum(${series('piko_agent_listeners_on_one_node')})` },
     steps: [['green'], ['yellow', 1]],
@@ -193,8 +193,8 @@ const PROCESS_PANELS = [
   graph({
     title: 'Event loop utilization',
     description:
-      'Percentage of time that the event loop is busy. Near 100 %, requests start to queue, ' +
-      'so add agents.',
+      'Percentage of time that the event loop is busy. Near 100 %, requests start to queue ' +
+        'and you should add agents.',
     unit: 'percentunit',
     queries: { '{{instance}}': onlyAgents(rate('piko_event_loop_busy_seconds_total')) },
     max: 1,

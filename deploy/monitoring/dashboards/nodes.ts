@@ -10,7 +10,10 @@ const nodeValue = (expression: string) => `max by (node_id, instance) (${withNod
 
 const TUNNELS = series('piko_upstreams_connected_upstreams')
 
-/** Agents also export `piko_build_info`. The join with `piko_node_info` filters them out. */
+/**
+ * Selects `piko_build_info` for nodes only. Agents also export this metric, and the join with
+ * `piko_node_info` filters them out.
+ */
 const VERSIONS = [
   series('piko_build_info'),
   '* on (job, instance) group_left ()',
@@ -18,8 +21,8 @@ const VERSIONS = [
 ].join(' ')
 
 /**
- * This counter's `node_id` label is the destination node, so the source node's id is added as
- * `from`.
+ * The rate of requests relayed between nodes. The counter's `node_id` label is the destination
+ * node, so the source node's id is added as the `from` label.
  */
 const RELAYS = [
   rate('piko_upstreams_remote_requests_total'),
@@ -112,8 +115,8 @@ const TUNNEL_PANELS = [
   matrix({
     title: 'Relays between nodes',
     description:
-      'Requests per second that one node (row) relayed to another (column) because it has no ' +
-      'local tunnel for the endpoint.',
+      'Requests per second that one node (row) relayed to another (column) because it had no ' +
+        'local tunnel for the endpoint.',
     unit: 'reqps',
     query: sumBy('from, node_id', RELAYS),
     row: 'from',

@@ -5,7 +5,8 @@ import { quantile, rate, series, sumBy, topTen } from './queries.ts'
 const REQUESTS = `sum(${rate('piko_proxy_requests_total')})`
 
 /**
- * Excludes client disconnects and rejected requests, which aren't failures of Piko or a service.
+ * Label matcher for failed requests. It excludes client disconnects and rejected requests, which
+ * aren't failures of Piko or a service.
  */
 const FAILURE_MATCHER = 'reason!~"client_.*|refused"'
 
@@ -23,8 +24,8 @@ const SUMMARY_PANELS = [
   stat({
     title: 'Nodes',
     description:
-      'Ready nodes, next to the nodes that the cluster knows about. A difference means that ' +
-      'a node is starting, stopping, down or not being scraped.',
+      'The number of ready nodes and the number of nodes known to the cluster. A difference ' +
+        'means that a node is starting, stopping, down or not being scraped.',
     unit: 'short',
     queries: {
       ready: `sum(${series('piko_node_ready')})`,
@@ -74,7 +75,7 @@ const SUMMARY_PANELS = [
   stat({
     title: 'Certificates',
     description:
-      'Time until the most urgent certificate expires. The thresholds assume a 90-day lifetime.',
+      'Time until the next certificate expires. The thresholds assume a 90-day lifetime.',
     unit: 's',
     queries: {
       expiry: `min(${series('piko_tls_certificate_expiry_timestamp_seconds')}) - time()`,
@@ -227,8 +228,8 @@ const LIMIT_PANELS = [
     title: 'Limits exceeded',
     description:
       'Requests and connections that were rejected or closed because of a limit, by setting. ' +
-      'Some are normal on the public Internet, but not for limits.max_buffered_bytes or ' +
-      'open_files.',
+        'A few are normal on the public Internet, but limits.max_buffered_bytes and open_files ' +
+        'should never be exceeded.',
     unit: 'ops',
     queries: { '{{limit}}': `sum by (limit) (${rate('piko_limits_exceeded_total')}) > 0` },
     noDataText: 'no limit exceeded',
@@ -270,8 +271,8 @@ const LIMIT_PANELS = [
   graph({
     title: 'Tenants near their limits',
     description:
-      'The ten highest tenant usages on any node, as a percentage of the limit. At 100 %, ' +
-      "the tenant's traffic is rejected.",
+      'The ten tenant quotas with the highest usage on any node, as a percentage of the ' +
+        "limit. At 100 %, the tenant's traffic is rejected.",
     unit: 'percentunit',
     queries: {
       '{{tenant}}: {{limit}}': topTen(`max by (tenant, limit) (${TENANT_UTILIZATION})`),

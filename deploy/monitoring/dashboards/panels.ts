@@ -43,7 +43,10 @@ export const DATA_SOURCE = { type: 'prometheus', uid: '${datasource}' } as const
 /** PromQL queries keyed by legend, which may contain label templates such as `{{status}}`. */
 type Queries = Readonly<Record<string, string>>
 
-/** Threshold steps: each colour with the value at which it starts. The first has no value. */
+/**
+ * Grafana threshold steps: each colour with the value at which it starts. The first step is the
+ * base colour and has no value.
+ */
 export type ThresholdSteps = readonly (readonly [color: string, from?: number])[]
 
 interface PanelText {
@@ -192,7 +195,8 @@ export interface Column {
 
 export interface TableOptions extends Omit<PanelText, 'unit'> {
   /**
-   * Maps the labels that identify a row to their headings. Every query must return exactly these.
+   * Maps each Prometheus label that identifies a row to its column heading. Every query must return
+   * exactly these labels.
    */
   readonly labels: Readonly<Record<string, string>>
   /** The value columns, each with its own query. */

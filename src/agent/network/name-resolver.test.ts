@@ -27,7 +27,7 @@ function start() {
   return { running, answered, ask, askMany, finish }
 }
 
-test('NameResolver: queries for one name share a lookup, which continues if the first is cancelled', () => {
+test('NameResolver: concurrent queries for a name share one lookup, which continues if the first query is cancelled', () => {
   const { running, answered, ask, finish } = start()
   const cancel = ask('db', 'a')
   ask('db', 'b')
@@ -38,7 +38,7 @@ test('NameResolver: queries for one name share a lookup, which continues if the 
   expect([answered, running.size]).toEqual([['db', 'db'], 0])
 })
 
-test('NameResolver: a caller gets half of the free threads, and its other queries are queued', () => {
+test('NameResolver: a caller may use half of the free lookup threads, and its remaining queries are queued', () => {
   const { running, answered, ask, askMany, finish } = start()
   askMany(200, 'a')
   expect(running.size).toBe(LOOKUPS_MAX / 2)
@@ -52,7 +52,7 @@ test('NameResolver: a caller gets half of the free threads, and its other querie
   expect(answered).toHaveLength(401)
 })
 
-test('NameResolver: when all threads are busy, the next free one goes to a caller that has none', () => {
+test('NameResolver: when all lookup threads are busy, the next free thread goes to a caller with no running lookup', () => {
   const { running, ask, askMany, finish } = start()
   for (const caller of 'abcdefg') askMany(100, caller)
   ask('good', 'h')
@@ -61,7 +61,7 @@ test('NameResolver: when all threads are busy, the next free one goes to a calle
   expect([running.size, running.has('good')]).toEqual([LOOKUPS_MAX, true])
 })
 
-test('NameResolver: a caller gains no threads by cancelling and querying again', () => {
+test('NameResolver: a caller cannot exceed its thread quota by cancelling and resubmitting queries', () => {
   const { running, ask } = start()
   for (let i = 0; i < 200; i++) ask(`a${i}`, 'a')()
   expect(running.size).toBe(LOOKUPS_MAX / 2)

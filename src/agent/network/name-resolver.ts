@@ -8,18 +8,21 @@ interface NameQuery {
   readonly callback: (result: Addresses | Error) => void
 }
 
-/** One caller's usage. Exists while the caller holds a thread or is waiting for one. */
+/**
+ * One caller's share of the resolver threads. The entry exists while the caller has running or
+ * queued lookups.
+ */
 interface CallerUsage {
-  /** Running lookups that this caller started, including those it has abandoned. */
+  /** Number of resolver threads in use by this caller's lookups, including abandoned lookups. */
   threads: number
   readonly queued: Set<NameQuery>
 }
 
 /**
  * Shares a ResolverProcess's threads fairly among callers. A caller may start a lookup only while
- * it holds fewer threads than are free. Otherwise its query is queued. The first caller thus gets
- * at most half of the threads, the next gets half of the rest, and some stay free for callers with
- * few names:
+ * it is using fewer threads than are currently free. Otherwise its query is queued. The first
+ * caller thus gets at most half of the threads, the next gets half of the rest, and some stay free
+ * for callers with few names:
  *
  *     a ████████████████████████████████ b ████████████████ free ················
  *
@@ -31,7 +34,7 @@ export class NameResolver {
   private readonly process: Pick<ResolverProcess, 'lookup' | 'restart' | 'stop'>
   /** Maps each name with a running lookup to the queries waiting for it. */
   private readonly running = new Map<string, Set<NameQuery>>()
-  /** Usage by caller, in round-robin order. */
+  /** Thread usage per caller, in round-robin order. */
   private readonly usageByCaller = new Map<string, CallerUsage>()
   private sweepTimer: NodeJS.Timeout | undefined
 
@@ -39,7 +42,10 @@ export class NameResolver {
     this.process = process
   }
 
-  /** Calls `callback` once, asynchronously. Returns a function that cancels the query. */
+  /**
+   * Resolves `name` and calls `callback` once, asynchronously. Returns a function that cancels the
+   * query.
+   */
   resolve(name: string, caller: string, callback: NameQuery['callback']): () => void {
     const query = { name, callback }
     const usage = this.usageByCaller.get(caller) ?? { threads: 0, queued: new Set() }
@@ -54,7 +60,7 @@ export class NameResolver {
     }
   }
 
-  /** Stops the resolver process. Pending queries are never answered. */
+  /** Stops the resolver process. The callbacks of pending queries are never called. */
   close(): void {
     clearTimeout(this.sweepTimer)
     this.running.clear()

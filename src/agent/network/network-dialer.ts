@@ -16,8 +16,9 @@ import type { NetworkGate } from './network-gate.ts'
 import { type Addresses, ResolverProcess } from './resolver-process.ts'
 
 /**
- * The DNS resolvers shared by an agent's networks. There are two, so that arbitrary names chosen by
- * callers cannot delay names that are listed exactly in an allowlist.
+ * The DNS resolvers shared by an agent's networks. One resolves names that an allowlist entry
+ * matches exactly. The other resolves all other names, so that slow lookups of caller-supplied
+ * names cannot delay the exact matches.
  */
 export class NetworkResolvers {
   readonly listed: NameResolver
@@ -57,7 +58,7 @@ export class NetworkDialer implements ServiceDialer {
   }
 
   dial(target: SocketAddress, options: SocketOptions, done: DialCallback): () => void {
-    assert('host' in target, 'a target is a host and a port')
+    assert('host' in target, 'the target must be a host and port')
     let isCancelled = false
     let cancel = this.findAddresses(target, (resolved) => {
       if (isCancelled) return
@@ -92,8 +93,8 @@ export class NetworkDialer implements ServiceDialer {
   }
 
   /**
-   * Returns the allowed addresses or an error. The denial is the same whatever the name resolves
-   * to, so it reveals nothing about the network.
+   * Returns the allowed addresses, or an error if there are none. The error does not depend on what
+   * the name resolves to, so it leaks nothing about the network.
    */
   private filterAllowed(target: HostPort, resolved: Addresses | Error): Addresses | Error {
     const { allowed } = this.options.gate
@@ -116,7 +117,7 @@ export class NetworkDialer implements ServiceDialer {
       queueMicrotask(() => onResolved(family === 0 ? [] : [{ address: host, family }]))
       return () => {}
     }
-    // Each listed name gets its own thread quota, regardless of the caller.
+    // Each name in the allowlist gets its own thread quota, regardless of the caller.
     if (allowed.matchesExactly(target)) return resolvers.listed.resolve(host, host, onResolved)
     return resolvers.chosen.resolve(host, caller.replace(/^\S+/, clientNetwork), onResolved)
   }

@@ -15,7 +15,7 @@ import { NetworkServices } from './network-services.ts'
 
 /** Registers one endpoint and forwards its connections and requests to allowlisted targets. */
 export class NetworkListener extends ConnectionListener {
-  /** A network has no overall health state: one target being down does not affect the rest. */
+  /** Always undefined: a network has many independent targets, so it has no single health state. */
   readonly service = undefined
   private readonly resolvers: NetworkResolvers
   private readonly dialer = new SocketDialer()
@@ -66,8 +66,8 @@ export class NetworkListener extends ConnectionListener {
   }
 
   /**
-   * Closes pooled connections. Without a tunnel, no node can report that a service was removed, for
-   * example because its tenant was deleted.
+   * Closes pooled connections when the tunnel disconnects. While disconnected, the agent cannot be
+   * notified that a service was removed (for example, because its tenant was deleted).
    */
   override disconnected(): void {
     this.services.releaseAll()
@@ -108,7 +108,8 @@ export class NetworkListener extends ConnectionListener {
       halfCloses,
       logFields,
       connected: ({ remoteAddress }) => {
-        // A successful TCP connection says nothing about a TLS target's certificate.
+        // Only plain-text services are marked healthy here: a TCP connect does not verify a TLS
+        // certificate.
         if (service?.isTls === false) service.recordResult('')
         this.logAccess('connection opened', { ...logFields, address: remoteAddress })
       },
@@ -124,7 +125,10 @@ export class NetworkListener extends ConnectionListener {
     return new NetworkDialer(this.dialer, { gate: this.gate, resolvers: this.resolvers, caller })
   }
 
-  /** Creates a network service's dialer, which logs and counts connections like any others. */
+  /**
+   * Creates the dialer for a network service. Its connections appear in the listener's access log
+   * and metrics.
+   */
   private createServiceDialer({ id, target }: ServiceDefinition): ServiceDialer {
     const logFields = { target, caller: `service ${id}` }
     const dialer = this.createDialer(logFields.caller)

@@ -20,12 +20,16 @@ export interface NetworkServiceOptions {
   /** Timeout for connecting to the target. */
   readonly timeoutMs: number
   readonly turn: BatchFlusher
-  /** Queues health checks across a network's services, so thousands cannot stall the agent. */
+  /**
+   * Limits concurrent health checks across a network's services, so that thousands of checks cannot
+   * stall the agent.
+   */
   readonly checks: HandshakeQueue
 }
 
 /**
- * The HTTP listener's defaults, but with fewer idle connections, as a network has many services.
+ * Connection pool settings. These match the HTTP listener's defaults, except for a lower idle
+ * limit, because a network has many services.
  */
 const POOL_OPTIONS = {
   idleMax: 256,
@@ -36,9 +40,9 @@ const POOL_OPTIONS = {
 } as const
 
 /**
- * How long the result of a request, connection or health check is cached as the target's state.
- * Servers such as MySQL and sshd penalize hosts that connect without logging in, so healthy TCP
- * targets are checked least often.
+ * TTL of a target's cached health state, as set by a request, connection or health check. Healthy
+ * TCP targets have the longest TTL, because servers such as MySQL and sshd penalize hosts that
+ * connect without logging in.
  */
 const STATE_TTL_MS = { failed: 2_000, http: 10_000, tcp: 60_000 }
 
@@ -103,27 +107,30 @@ export class NetworkService {
     }))
   }
 
-  /** Closes the pooled connections. Those in use close after their request. */
+  /** Closes the connection pool. Connections in use are closed when their request finishes. */
   release(): void {
     this.socketPool?.close()
     this.socketPool = undefined
   }
 
-  /** Records why the target is unreachable. An empty `cause` means it was reached. */
+  /**
+   * Records the result of an attempt to reach the target. `cause` is the failure reason, or empty
+   * on success.
+   */
   recordResult(cause: string): void {
     this.cause = cause
     this.checkedAtMs = performance.now()
   }
 
-  /** Discards the cached reachability, which an allowlist change invalidates. */
+  /** Clears the cached health state. Called when the allowlist changes. */
   resetState(): void {
     this.cause = undefined
     this.check?.cancel()
   }
 
   /**
-   * Returns why the target is unreachable, or '' if it is reachable. Dials it if the cache is
-   * stale.
+   * Returns why the target is unreachable, or '' if it is reachable. Runs a health check first if
+   * the cached state has expired.
    */
   async getFailureCause(): Promise<string> {
     const stateTtlMs = this.cause === '' ? this.stateTtlMs : STATE_TTL_MS.failed
@@ -169,7 +176,10 @@ export class NetworkService {
     return { done, cancel }
   }
 
-  /** Connects to the target and disconnects. Calls `onDone` asynchronously, unless cancelled. */
+  /**
+   * Runs one health check by connecting to the target and disconnecting. Calls `onDone`
+   * asynchronously, unless cancelled.
+   */
   private dialOnce(onDone: (cause: string) => void): () => void {
     const { target, options } = this
     const tls = this.loadTls()

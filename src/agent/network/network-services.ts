@@ -28,7 +28,8 @@ export interface NetworkServicesOptions {
 }
 
 /**
- * Four times a network's service limit, because editing a service leaves its old definition cached.
+ * Maximum number of cached service definitions. This is four times a network's service limit,
+ * because editing a service leaves its old definition in the cache.
  */
 const DEFINITIONS_MAX = 4_000
 
@@ -63,7 +64,10 @@ export class NetworkServices {
     return service
   }
 
-  /** Closes a service's pooled connections. Keeps its definition for nodes that still use it. */
+  /**
+   * Closes a service's pooled connections. The definition stays cached, because other nodes may
+   * still use it.
+   */
   release(key: string): void {
     this.services.get(key)?.release()
   }
@@ -92,7 +96,7 @@ export class NetworkServices {
       http2: undefined,
       halfCloses,
       basePath: '',
-      // The node's `proxy.timeout` limits the wait for a response.
+      // No timeout here: the node enforces `proxy.timeout` on the response.
       timeoutMs: 0,
       headBytesMax: HEAD_BYTES_MAX,
       reasons: service.reasons,
@@ -123,7 +127,7 @@ export class NetworkServices {
     return message
   }
 
-  /** Starts draining: upgraded connections whose client is gone are closed. */
+  /** Starts draining, which closes upgraded connections whose client has disconnected. */
   drain(): void {
     this.upgraded.start()
   }

@@ -27,7 +27,7 @@ test("ResolverProcess: preserves an error's code and syscall", async () => {
   expect(await start().ask(name)).toMatchObject({ code, syscall, message })
 })
 
-test('ResolverProcess: fails pending lookups when the process dies, then starts a new one', async () => {
+test('ResolverProcess: when the child process dies, pending lookups fail and a new process is started', async () => {
   const { resolver, warnings, ask } = start()
   await ask('localhost')
   resolver.child.kill('SIGKILL')

@@ -69,7 +69,8 @@ export class ResolverProcess {
   }
 
   /**
-   * Calls `callback` asynchronously. Do not look up the same name again before that, or a restart.
+   * Resolves `name` and calls `callback` asynchronously. The caller must not look up the same name
+   * again until the callback has run or the process has been restarted.
    */
   lookup(name: string, callback: LookupCallback): void {
     this.start()
@@ -85,7 +86,7 @@ export class ResolverProcess {
     this.start()
   }
 
-  /** Kills the child and returns its unanswered lookups. */
+  /** Kills the child process and returns the lookups that were still pending. */
   stop(): readonly (readonly [string, LookupCallback])[] {
     const unanswered = [...this.pending]
     this.pending.clear()
@@ -120,7 +121,7 @@ export class ResolverProcess {
     const onExit = (reason: string): void => {
       if (this.child !== child) return
       if (!hasStarted) return this.onStartFailure(reason)
-      this.logger.warn('the process that resolves names died', { reason })
+      this.logger.warn('DNS resolver process died', { reason })
       for (const [, callback] of this.stop()) callback(new Error('the resolver of the agent died'))
     }
     child.on('error', (error) => onExit(describeError(error)))
@@ -137,9 +138,12 @@ export class ResolverProcess {
     child.channel?.unref()
   }
 
-  /** Falls back to in-process lookups, for systems that allow no more processes or threads. */
+  /**
+   * Falls back to in-process lookups when the child process cannot start, for example because of a
+   * process or thread limit.
+   */
   private onStartFailure(reason: string): void {
-    this.logger.warn('no process for names could start: slow names delay others', { reason })
+    this.logger.warn('failed to start the DNS resolver process; slow lookups may delay other lookups', { reason })
     this.nextStartMs = performance.now() + START_RETRY_MS
     for (const [name, callback] of this.stop()) lookUpInProcess(name, callback)
   }

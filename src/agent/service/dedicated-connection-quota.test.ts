@@ -4,7 +4,7 @@ import {
   DedicatedConnectionQuota,
 } from './dedicated-connection-quota.ts'
 
-test("DedicatedConnectionQuota: reserves connections for a proxy's other clients and for other IPs", () => {
+test('DedicatedConnectionQuota: one client cannot use up the connections of other IPs or of clients behind the same proxy', () => {
   const own = new DedicatedConnectionQuota()
   let isWanted = true
   const takeAll = (address, forwardedFor) => {

@@ -1,6 +1,7 @@
 /**
- * Limits on dedicated connections, which carry one request at a time: in total, per source IP, and
- * per client behind that IP. The source may be a proxy, and can spoof its clients' addresses.
+ * Limits on dedicated connections (HTTP/2 connections that carry one request at a time): in total,
+ * per source IP, and per client IP behind that source. The per-source limit is needed because a
+ * source may be a proxy that spoofs its client IPs.
  */
 export const DEDICATED_CONNECTIONS_MAX = { all: 256, address: 192, client: 128 } as const
 
@@ -16,7 +17,10 @@ interface Lease extends Sender {
   readonly isActive: () => boolean
 }
 
-/** Stops one sender from taking all dedicated connections, which others need for uploads. */
+/**
+ * Per-client quota on dedicated connections. Prevents one client from exhausting the connections
+ * that other clients need for uploads.
+ */
 export class DedicatedConnectionQuota {
   private leases: Lease[] = []
 

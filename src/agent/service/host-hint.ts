@@ -2,12 +2,12 @@ import { type RawHeaders, headerValue } from '../../http/headers.ts'
 
 /** Statuses that services use to reject an unknown Host header. */
 const REJECTION_STATUSES: ReadonlySet<number> = new Set([400, 403, 421])
-/** Only this many initial responses are examined. */
+/** Number of responses to examine after startup. Later responses never trigger the hint. */
 const RESPONSES_MAX = 10
 
 export const HOST_HINT =
-  'the service refuses requests, perhaps for their Host: --host-header rewrite may help ' +
-  '(host_header in a file)'
+  'the service is rejecting requests, possibly because of their Host header: try ' +
+    '--host-header rewrite (host_header in the configuration file)'
 
 /**
  * Detects a service that rejects its first requests while their Host header differs from the

@@ -81,7 +81,8 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
   release(isRequestComplete: boolean): void {
     this.isDone = true
     const { socket, reader, handler } = this
-    // If the service declined an upgrade, the client's early data was never sent to it.
+    // If the service declined an upgrade, it never received the bytes that the client sent after
+    // the head, so the connection cannot be reused.
     const isReusable = handler.response.keepsAlive && isRequestComplete && !reader.bodyMayFollow
     // A service that rejected an upgrade may have stopped parsing HTTP, as node:http does.
     const isRefusedUpgrade = this.request.upgrade !== undefined && handler.response.status >= 300
@@ -104,7 +105,8 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
     if (!this.isDone) handler.response.flush()
     if (reader.violation !== undefined) handler.refusedResponse(reader.violation)
     else if (reader.upgraded) this.onUpgrade(rest)
-    // Bytes after the response belong to no request and must not leak to another client.
+    // Unexpected bytes after the response. Destroy the socket so that they cannot leak to another
+    // client.
     else if (rest.length > 0) socket.destroy()
     else if (!this.isDone && !handler.response.writable) socket.pause()
   }
@@ -167,7 +169,10 @@ export class Http1Carrier implements ServiceCarrier, PooledSocketHandler {
   }
 }
 
-/** Upgrades and connection-bound authentication need a dedicated connection, so not HTTP/2. */
+/**
+ * Returns true if the request must use HTTP/1.1. Upgrades and connection-bound authentication (such
+ * as NTLM) need exclusive use of a connection.
+ */
 export function needsHttp1(
   { head, upgrade, hasBoundAuth, connectionId }: ServiceRequest,
   pool: Pick<SocketPool, 'hasBound'>,

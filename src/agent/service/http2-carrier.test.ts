@@ -128,7 +128,7 @@ test.each([
   expect(stream.calls[0]).toMatch(/\r\n\r\n$/)
 })
 
-test.each(['000', '099'])('response status %s becomes a 502', async (status) => {
+test.each(['000', '099'])('a service response with status %s is turned into a 502', async (status) => {
   const { request } = await start(({ id }) => [frames.head(id, [[':status', status]])])
   const { stream, done } = request(GET)
   await done
@@ -158,7 +158,7 @@ test.each([
       return []
     },
   ],
-])('a response truncated by %s never ends cleanly', async (_, respond) => {
+])('a response truncated by %s is never reported as complete', async (_, respond) => {
   const { request } = await start(respond)
   const { stream, done } = request(GET)
   await done
@@ -166,7 +166,7 @@ test.each([
   expect(stream.calls.at(-1)).toBe('reset')
 })
 
-test('a refused request is retried once', async () => {
+test('a request that the HTTP/2 service refuses is retried once', async () => {
   const refused = ({ id }: Http2Request) => [frames.reset(id, NGHTTP2_REFUSED_STREAM)]
   const { request, service } = await start((sent) =>
     service.requests.length === 1 ? refused(sent) : WHOLE(sent),
@@ -190,7 +190,7 @@ test('a refused request with a large body is not retried', async () => {
   expect(service.requests.length).toBe(1)
 })
 
-test('REFUSED_STREAM is passed on only if no earlier attempt could have been processed', async () => {
+test('REFUSED_STREAM is forwarded to the node only if no earlier attempt could have been processed', async () => {
   const { request, service } = await start(({ id, socket }) => {
     const count = service.requests.length
     if (count === 1) return WHOLE({ id, socket, connection: 0 })
@@ -207,7 +207,7 @@ test('REFUSED_STREAM is passed on only if no earlier attempt could have been pro
   expect(service.requests.length).toBe(5)
 })
 
-test('a gRPC response with a Content-Length keeps its grpc-status when the node lacks late-trailers', async () => {
+test('a gRPC response with a Content-Length is sent chunked to keep grpc-status if the node lacks the "late-trailers" feature', async () => {
   const { request } = await start(({ id }) => [
     frames.head(id, [OK, ['content-type', 'application/grpc'], ['content-length', '2']]),
     frames.data(id, 'hi'),
@@ -252,7 +252,7 @@ test('cancelling a request resets its stream at the service', async () => {
   await eventually(() => expect(service.resets).toEqual([NGHTTP2_CANCEL]))
 })
 
-test('a response ends only once the tunnel has drained', async () => {
+test('a response is not ended until tunnel backpressure clears', async () => {
   const { request } = await start(({ id }) => [
     frames.head(id, [OK]),
     frames.data(id, 'one'),
@@ -267,7 +267,7 @@ test('a response ends only once the tunnel has drained', async () => {
   expect(stream.calls.join('')).toContain('two')
 })
 
-test('a response truncated by a service that is shutting down never ends cleanly', async () => {
+test('a response truncated by a service shutdown is never reported as complete', async () => {
   const { request, service } = await start((sent) => [
     ...TRUNCATED(sent),
     frames.goAway(sent.id, NGHTTP2_NO_ERROR),
@@ -279,7 +279,7 @@ test('a response truncated by a service that is shutting down never ends cleanly
   expect(stream.calls.at(-1)).toBe('reset')
 })
 
-test('a response that is reset after its full Content-Length ends cleanly', async () => {
+test('a response counts as complete if its stream is reset after all Content-Length bytes arrived', async () => {
   const { request } = await start(({ id }) => [
     frames.head(id, [OK, ['content-length', '2']]),
     frames.data(id, 'hi'),
@@ -332,7 +332,7 @@ test('a truncated response is aborted even while the upload is blocked', async (
   expect(stream.calls.at(-1)).toBe('reset')
 })
 
-test('an early response frees its stream even while the upload is blocked', async () => {
+test('a response that completes before the upload frees its stream, even if the upload is blocked', async () => {
   const { request, service } = await start((sent) => [
     frames.settings([[constants.NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, 1]]),
     ...TRUNCATED(sent),
@@ -397,10 +397,14 @@ test('repeated response headers and trailers are not merged', async () => {
 
 test.each([
   ['a line break in a value', [OK, ['x', 'a\r\nb']], 'invalid field value'],
-  ['a field of a connection', [OK, ['connection', 'close']], 'connection is not allowed in HTTP/2'],
-  ['a length that is no number', [OK, ['content-length', 'x']], 'invalid content-length'],
+  [
+    'a connection-specific header',
+    [OK, ['connection', 'close']],
+    'connection is not allowed in HTTP/2',
+  ],
+  ['a non-numeric Content-Length', [OK, ['content-length', 'x']], 'invalid content-length'],
   ['no status', [['x', 'a']], 'invalid :status'],
-] as const)('a response with %s is rejected with a reason', async (_, fields, rule) => {
+] as const)('a response with %s is rejected, and the reason is reported', async (_, fields, rule) => {
   const { request } = await start(({ id }) => [frames.head(id, fields)])
   const { stream, exchange, done } = request(GET)
   await done
@@ -411,7 +415,7 @@ test.each([
 test.each([
   [64, 200],
   [65, 502],
-])('%i informational responses result in status %i', async (length, status) => {
+])('a service that sends %i informational (1xx) responses produces the final status %i', async (length, status) => {
   const { request } = await start((sent) => [
     ...Array.from({ length }, () => frames.head(sent.id, [[':status', '103']])),
     ...WHOLE(sent),
@@ -425,14 +429,14 @@ test.each([
   [NGHTTP2_REFUSED_STREAM, true],
   [NGHTTP2_CANCEL, undefined],
 ])(
-  'a reset is reported with its error code %i and isUnprocessed: %s',
+  'a stream reset with error code %i is reported with that code and isUnprocessed: %s',
   async (code, isUnprocessed) => {
     const { request } = await start(({ id }) => [frames.reset(id, code)])
     const { exchange, done } = request(POST)
     const lost = vi.spyOn(exchange, 'lost')
     await done
-    const { ending } = lost.mock.calls[0][0]
-    expect([ending.code, ending.isUnprocessed]).toEqual([code, isUnprocessed])
+    const { closeCause } = lost.mock.calls[0][0]
+    expect([closeCause.code, closeCause.isUnprocessed]).toEqual([code, isUnprocessed])
   },
 )
 
@@ -476,20 +480,20 @@ test.each([
   ['65 headers', get(field(2).repeat(64)), false],
   ['a body of 32 KiB', sized(32_768), true],
   ['a longer body', sized(32_769), false],
-  ['a body that is late', LATE_POST, false],
+  ['a delayed body', LATE_POST, false],
   ['a body without a length', post(CHUNKED), false],
   ['no trailers after its body', `${sized(4, TRAILERS_FOLLOW)}\r\n`, true],
   ['trailers after its body', `${sized(4, TRAILERS_FOLLOW)}x: 1\r\n\r\n`, false],
   ['a streaming gRPC body', post(GRPC + CHUNKED), true],
   ['announced trailers in a gRPC call', post(GRPC + CHUNKED + ANNOUNCED), false],
-  ['a large head of a gRPC call', post(GRPC + CHUNKED + field(4_097)), false],
-])('picks a shared or dedicated connection for a request with %s', async (_, text, shares) => {
+  ['a large gRPC head', post(GRPC + CHUNKED + field(4_097)), false],
+])('the choice between a shared and a dedicated HTTP/2 connection is correct for a request with %s', async (_, text, shares) => {
   const { connectionOf } = await start(SILENT)
   const connections = [await connectionOf(GET), await connectionOf(text), await connectionOf(GET)]
   expect(connections).toEqual([0, shares ? 0 : 1, 0])
 })
 
-test('a request whose body arrives in the next frame of the same read uses a shared connection', async () => {
+test('a request uses a shared HTTP/2 connection if its headers and body arrive as two frames in one socket read', async () => {
   const { request, connectionOf, service } = await start(WHOLE)
   await connectionOf(GET)
   const { exchange, done } = request(LATE_POST)
@@ -506,7 +510,7 @@ test('a dedicated connection is reused unless its last request had trailers', as
   expect(service.requests.map(({ connection }) => connection)).toEqual([0, 0, 1])
 })
 
-test('beyond 128 dedicated connections, unshareable requests go to one overflow connection', async () => {
+test('at the limit of 128 dedicated connections, further requests that need one share a single overflow connection', async () => {
   const { request, service, connectionOf } = await start(SILENT)
   await connectionOf(GET)
   for (let i = 0; i < 128; i++) request(LARGE_HEAD)
@@ -538,7 +542,7 @@ test.each([
   },
 )
 
-test('no new body is sent on a connection whose window is exhausted by an unread body', async () => {
+test('no new request body is sent on a connection whose flow-control window is exhausted by an unread body', async () => {
   const { connectionOf } = await start(SILENT)
   await connectionOf(post(GRPC + CHUNKED, `fffc\r\n${'a'.repeat(0xff_fc)}\r\n`))
   const connections = []
@@ -570,7 +574,7 @@ test('dials for dedicated connections are queued, and skipped if the request has
   expect([service.requests[1]?.connection, over.mock.calls.length]).toEqual([1, 2])
 })
 
-test('a shared connection drops request trailers and coalesces single bytes', async () => {
+test('a shared connection drops request trailers and coalesces single-byte body chunks', async () => {
   const { request, service } = await start(SILENT)
   request(post(GRPC + CHUNKED, `${'1\r\na\r\n'.repeat(5)}0\r\nx: 1\r\n\r\n`))
   const lengths = () =>
@@ -587,7 +591,7 @@ test.each([
   ['may have been discarded', [], 1],
   ['were answered in gRPC', [['content-type', 'application/grpc']], 0],
 ] as const)(
-  'replaces the connection only after unread uploads: 6 MiB of bodies that %s',
+  'the connection is replaced only if the service leaves uploads unread (6 MiB of bodies that %s)',
   async (_, fields, connection) => {
     const { request, service } = await start(({ id }) => [
       frames.windowUpdate(0, 32_768),
@@ -614,7 +618,7 @@ test.each([
   },
 )
 
-test('HTTP_1_1_REQUIRED for one request does not move other gRPC calls off HTTP/2', async () => {
+test('HTTP_1_1_REQUIRED for one request does not downgrade other gRPC calls to HTTP/1.1', async () => {
   const { request, service, connectionOf } = await start((sent) =>
     sent.id === 1 ? [frames.reset(sent.id, NGHTTP2_HTTP_1_1_REQUIRED)] : WHOLE(sent),
   )
@@ -625,7 +629,7 @@ test('HTTP_1_1_REQUIRED for one request does not move other gRPC calls off HTTP/
   expect([exchange.response.status, service.requests[1]?.connection]).toEqual([200, 0])
 })
 
-test('a reset of an established connection is not blamed on the client certificate', async () => {
+test('a reset of an established connection is not reported as a client certificate error', async () => {
   const { request, service } = await start(SILENT, true)
   const { stream, done } = request(POST)
   await eventually(() => expect(service.requests.length).toBe(1))

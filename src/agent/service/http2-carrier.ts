@@ -22,15 +22,15 @@ import type { ConnectionRequest } from './http2-pools.ts'
 import type { ServiceCarrier, ServiceCarrierHandler } from './service-carrier.ts'
 
 /**
- * How long a single body byte is held back on a shared connection, waiting for more. nginx treats
- * one-byte frames as a flood and closes the connection.
+ * How long a single body byte is buffered on a shared connection, to be coalesced with later bytes.
+ * nginx treats one-byte frames as a flood and closes the connection.
  */
 const SINGLE_BYTE_DELAY_MS = 100
 
 /**
- * A response counts as trickling if it sends this many small chunks within a second. One window can
- * hold tens of thousands of them, and other responses on the connection would queue behind them
- * all.
+ * Threshold for detecting a flood of tiny response chunks: this many small chunks per second. One
+ * flow-control window can hold tens of thousands of such chunks, which causes head-of-line blocking
+ * for other responses on the connection.
  */
 const TRICKLE = { chunkBytes: 64, chunks: 2_000 } as const
 
@@ -43,7 +43,6 @@ const TRICKLE = { chunkBytes: 64, chunks: 2_000 } as const
  */
 export class Http2Carrier implements ServiceCarrier {
   private readonly handler: ServiceCarrierHandler
-  /** The request method. */
   private readonly method: string
   /** Whether the tunnel accepts trailers after a response with a Content-Length. */
   private readonly takesTrailers: boolean
@@ -58,11 +57,17 @@ export class Http2Carrier implements ServiceCarrier {
   /** True until the request body has ended. */
   private isSending: boolean
   private informationalCount = 0
-  /** Response bytes still expected. Infinite unless the length alone proves completeness. */
+  /**
+   * Response body bytes still expected. Infinity if the Content-Length is unknown or trailers may
+   * follow.
+   */
   private remainingBytes = Number.POSITIVE_INFINITY
   /** Response bytes buffered in the tunnel, for which the service has not been given credit. */
   private uncreditedBytes = 0
-  /** Set once the response is complete. The response ends when `uncreditedBytes` reaches 0. */
+  /**
+   * The response trailers, set once the whole response has been received. They are sent when
+   * `uncreditedBytes` reaches 0.
+   */
   private trailers: RawHeaders | undefined
   private isDone = false
   readonly isEstablished = true

@@ -30,18 +30,24 @@ export interface Http2PoolsOptions extends Omit<
 export interface ConnectionRequest {
   readonly request: ServiceRequest
   readonly needsHttp2: boolean
-  /** True if the request cannot harm other requests on the same connection. */
+  /**
+   * True if the request can safely be multiplexed with other clients' requests on one connection.
+   */
   readonly isShareable: boolean
   /** Returns false once the request has ended. */
   readonly isActive: () => boolean
 }
 
-/** Kept short: a service may close an idle connection, and a large body cannot be retried. */
+/**
+ * Idle timeout for dedicated connections. It is short because the service may close an idle
+ * connection just as it is reused, and a request with a large body cannot be retried.
+ */
 const DEDICATED_IDLE_TIMEOUT_MS = 2_000
 
 /**
- * Maximum body size of a shareable request: half of the smallest connection window. Servers return
- * credit once half the window is used, at the latest, so a healthy connection always has room.
+ * Maximum body size for a request on a shared connection: half of the smallest connection-level
+ * flow-control window. Servers send WINDOW_UPDATE by the time half the window is used, so such a
+ * body always fits on a healthy connection.
  */
 const SHAREABLE_BODY_BYTES_MAX = 32 * 1024
 
@@ -75,11 +81,20 @@ export class Http2Pools {
   private readonly dedicated: Http2Pool
   private readonly dedicatedQuota = new DedicatedConnectionQuota()
   private readonly overflow: Http2Pool
-  /** Requests queued for a dial. They count towards DEDICATED_CONNECTIONS_MAX. */
+  /**
+   * Number of requests waiting to dial a dedicated connection. They count towards
+   * DEDICATED_CONNECTIONS_MAX.
+   */
   private queuedCount = 0
-  /** Set when the service picks HTTP/1.1 in an ALPN negotiation that offered both versions. */
+  /**
+   * Time until which the service is assumed not to support HTTP/2. Set when it selects HTTP/1.1 in
+   * an ALPN negotiation that offered both versions.
+   */
   private lacksHttp2UntilMs = 0
-  /** Set when the service rejects a request with HTTP_1_1_REQUIRED. */
+  /**
+   * Time until which non-gRPC requests use HTTP/1.1. Set when the service rejects a request with
+   * HTTP_1_1_REQUIRED.
+   */
   private requiresHttp1UntilMs = 0
 
   constructor({ offer, handshakes, ...options }: Http2PoolsOptions) {
@@ -106,7 +121,8 @@ export class Http2Pools {
   prefersHttp1({ headers }: ServiceRequest, isHttp2Needed: boolean): boolean {
     if (!isHttp2Needed && this.offer?.isOffered === true) return true
     const nowMs = performance.now()
-    // Any client can hit a path that requires HTTP/1.1. That must not break others' gRPC calls.
+    // gRPC ignores HTTP_1_1_REQUIRED. Otherwise one client requesting an HTTP/1.1-only path would
+    // break every other client's gRPC calls.
     return nowMs < this.lacksHttp2UntilMs || (nowMs < this.requiresHttp1UntilMs && !isGrpc(headers))
   }
 
@@ -168,10 +184,12 @@ export class Http2Pools {
 }
 
 /**
- * Returns true if HTTP/1.1 may be insufficient: for gRPC, a client that asks for trailers, or an
- * HTTP/2 client that streams its body and may expect the response meanwhile. `isClientVersionKnown`
- * means that the node marks requests from HTTP/2 clients, so unmarked requests are known to be
- * HTTP/1.1.
+ * Returns true if the request may need HTTP/2. That is the case for gRPC, for a client that asks
+ * for trailers, and for an HTTP/2 client that streams its body (it may expect a full-duplex
+ * exchange).
+ *
+ * `isClientVersionKnown` means that the node marks requests from HTTP/2 clients, so unmarked
+ * requests are known to be HTTP/1.1.
  */
 export function needsHttp2(request: ServiceRequest, isClientVersionKnown: boolean): boolean {
   const { headers, framing, takesTrailers } = request
@@ -180,9 +198,10 @@ export function needsHttp2(request: ServiceRequest, isClientVersionKnown: boolea
 }
 
 /**
- * Decides whether a request can share a connection. A small body must have arrived completely and
- * without trailers, so that it can be sent at once and retried. gRPC calls stream their bodies, but
- * there may be thousands of them, so they share unless they announce trailers.
+ * Decides whether a request can use a shared connection. `if-whole` means only if its small body
+ * has fully arrived without trailers, so that it can be sent at once and retried. gRPC calls stream
+ * their bodies, but are too numerous for dedicated connections, so they share unless they announce
+ * trailers.
  */
 export function getSharingPolicy(request: ServiceRequest): 'always' | 'if-whole' | 'never' {
   if (!hasShareableHead(request)) return 'never'

@@ -1,11 +1,13 @@
-/** The same limit as a node's retry buffer. */
+/** Maximum body size buffered for a retry. Nodes use the same limit. */
 const BYTES_MAX = 64 * 1024
 
 const EMPTY = Buffer.alloc(0)
 
 /** Buffers a small request body so that the request can be retried. */
 export class RetryBuffer {
-  /** Undefined once the body has exceeded the limit or is no longer needed. */
+  /**
+   * The buffered body. Undefined once the body has exceeded the size limit or is no longer needed.
+   */
   private buffer: Buffer | undefined = EMPTY
   private length = 0
 

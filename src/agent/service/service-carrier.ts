@@ -21,7 +21,10 @@ export interface ServiceCarrier {
   cancel(resetCode?: number): void
 }
 
-/** The callbacks through which a carrier reports to its exchange. */
+/**
+ * Callbacks from a ServiceCarrier (the HTTP/1.1 or HTTP/2 client side) to the exchange that owns
+ * it.
+ */
 export interface ServiceCarrierHandler {
   /** Receives the response. */
   readonly response: ServiceResponse
@@ -29,7 +32,10 @@ export interface ServiceCarrierHandler {
   readonly isReplayable: boolean
   /** Called when everything written to the service has been flushed. */
   drained(): void
-  /** Called when the service accepts a protocol upgrade. `rest` holds its first bytes. */
+  /**
+   * Called when the service accepts a protocol upgrade. `rest` contains any bytes that followed the
+   * 101 response.
+   */
   upgraded(service: Socket, rest: Uint8Array): void
   /** Called when the response is invalid. */
   refusedResponse(violation: HttpViolation): void

@@ -86,7 +86,7 @@ class FakePool {
   user: PooledSocketHandler | undefined
 
   /** Returns a pooled socket. */
-  obtain(user: PooledSocketHandler): PooledSocket {
+  acquire(user: PooledSocketHandler): PooledSocket {
     return this.opened(user, true)
   }
 
@@ -172,7 +172,7 @@ function dialFailure(): Error {
   })
 }
 
-test('reading: an incomplete head opens no connection', () => {
+test('ServiceExchange: no connection is opened until the request head is complete', () => {
   const { receive, pool, stream, exchange } = start()
   receive(GET.slice(0, 10))
   expect([pool.sockets.length, stream.calls, exchange.request]).toEqual([0, [], undefined])
@@ -186,9 +186,12 @@ test('reading: an incomplete head opens no connection', () => {
 
 test.each([
   ['a malformed head', 'GET\r\n\r\n'],
-  ['two lengths', 'POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n'],
+  [
+    'two Content-Length headers',
+    'POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n',
+  ],
   ['a head that is too large', `GET / HTTP/1.1\r\nX: ${'x'.repeat(5_000)}`],
-])('reading → over: %s gets a 400, and no connection is opened', (_, head) => {
+])('ServiceExchange: %s gets a 400, and no connection is opened', (_, head) => {
   const { receive, pool, stream, exchange, closed } = start()
   receive(head)
   expect(stream.calls).toEqual([expect.stringMatching(/^HTTP\/1.1 400 /), 'end'])
@@ -197,7 +200,7 @@ test.each([
   expect(closed).toHaveBeenCalledTimes(1)
 })
 
-test('reading → over: a notice that a client connection closed unbinds its socket', () => {
+test('ServiceExchange: an x-piko-connection-over notice unpins the socket of the closed client connection', () => {
   const { receive, pool, stream, exchange, closed } = start()
   const id = '0123456789abcdef0123456789abcdef'
   const over = `x-piko-connection-id: ${id}\r\nx-piko-connection-over: true`
@@ -207,7 +210,7 @@ test('reading → over: a notice that a client connection closed unbinds its soc
   expect(closed).toHaveBeenCalledTimes(1)
 })
 
-test('forwarding → over: the response is forwarded, and the socket is released for reuse', () => {
+test('ServiceExchange: forwards the response and returns the socket to the pool', () => {
   const { receive, respond, pool, stream, exchange, socket, closed } = start()
   receive(POST)
   receive('body')
@@ -227,7 +230,7 @@ test('forwarding → over: the response is forwarded, and the socket is released
 test.each([
   ['the request is incomplete', POST, OK],
   ['the service closes it', GET, OK.replace('\r\n', '\r\nConnection: close\r\n')],
-])('forwarding → over: the socket is not reused when %s', (_, request, response) => {
+])('ServiceExchange: the socket is not reused when %s', (_, request, response) => {
   const { receive, respond, pool, socket, stream, closed } = start()
   receive(request)
   respond(response)
@@ -236,7 +239,7 @@ test.each([
   expect(closed).toHaveBeenCalledTimes(1)
 })
 
-test('forwarding → over: extra bytes after the response destroy the socket and reach no client', () => {
+test('ServiceExchange: extra bytes after the response are discarded, and the socket is destroyed', () => {
   const { receive, respond, socket, stream } = start()
   receive(GET)
   respond(`${OK}HTTP/1.1 200 OK\r\n`)
@@ -244,7 +247,7 @@ test('forwarding → over: extra bytes after the response destroy the socket and
   expect(socket().isDestroyed).toBe(true)
 })
 
-test('forwarding → forwarding: retries on a new socket if the pooled one was closed', () => {
+test('ServiceExchange: retries the request on a new socket if the pooled socket was closed', () => {
   const { receive, respond, pool, socket, stream, closed } = start()
   receive(GET)
   pool.user?.ended()
@@ -259,14 +262,14 @@ test('forwarding → forwarding: retries on a new socket if the pooled one was c
 test.each([
   ['is not idempotent', POST],
   ['has a body', 'PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 4\r\n\r\nbody'],
-])('forwarding → over: a request that %s is not retried', (_, request) => {
+])('ServiceExchange: a request that %s is not retried', (_, request) => {
   const { receive, pool, stream } = start()
   receive(request)
   pool.user?.lost(new Error('read ECONNRESET'))
   expect([pool.sockets.length, stream.calls]).toEqual([1, [UNREACHABLE, 'end']])
 })
 
-test('forwarding → over: a request is not retried once its response has started', () => {
+test('ServiceExchange: a request is not retried once its response has started', () => {
   const { receive, respond, pool, stream } = start()
   receive(GET)
   respond('HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\npart')
@@ -275,7 +278,7 @@ test('forwarding → over: a request is not retried once its response has starte
   expect([pool.sockets.length, stream.calls.at(-1)]).toEqual([1, 'reset'])
 })
 
-test('forwarding → over: the stream is declined if the service cannot be dialled', () => {
+test('ServiceExchange: declines the tunnel stream if it cannot connect to the service', () => {
   const { receive, exchange, stream, socket, closed, pool } = start()
   receive(POST)
   pool.user?.lost(dialFailure())
@@ -285,7 +288,7 @@ test('forwarding → over: the stream is declined if the service cannot be diall
   expect(closed).toHaveBeenCalledTimes(1)
 })
 
-test('forwarding → over: a non-HTTP response becomes a 502 and is reported', () => {
+test('ServiceExchange: a non-HTTP response is reported and turned into a 502', () => {
   const { receive, respond, failed, stream, socket } = start()
   receive(GET)
   respond('SSH-2.0-OpenSSH_9.6\r\n\r\n')
@@ -294,7 +297,7 @@ test('forwarding → over: a non-HTTP response becomes a 502 and is reported', (
   expect(socket().isDestroyed).toBe(true)
 })
 
-test('forwarding → over: a response timeout, measured from the end of the body, yields a 504', () => {
+test('ServiceExchange: returns 504 on a response timeout, measured from the end of the request body', () => {
   const { receive, exchange, stream, closed } = start()
   expect(exchange.deadlineMs).toBe(Number.POSITIVE_INFINITY)
   receive(POST)
@@ -307,7 +310,7 @@ test('forwarding → over: a response timeout, measured from the end of the body
   expect(closed).toHaveBeenCalledTimes(1)
 })
 
-test("forwarding: the timeout is paused while waiting for the rest of the client's body", () => {
+test('ServiceExchange: the response timeout is paused while waiting for the rest of the request body', () => {
   const { receive, exchange, stream } = start()
   receive('POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n')
   vi.advanceTimersByTime(10_000)
@@ -317,7 +320,7 @@ test("forwarding: the timeout is paused while waiting for the rest of the client
   expect(exchange.deadlineMs - performance.now()).toBe(10_000)
 })
 
-test('forwarding: the timeout restarts while the service accepts bytes, and fires when it stops', () => {
+test('ServiceExchange: the response timeout restarts whenever the service reads request data, and fires once it stops reading', () => {
   const { receive, exchange, stream, socket, pool } = start()
   receive(POST)
   vi.advanceTimersByTime(9_000)
@@ -332,7 +335,8 @@ test.each([
   ['', true],
   ['HTTP/1.1 100 Continue\r\n\r\n', false],
 ])(
-  'forwarding: with Expect and the interim response %j, the timeout fires: %s',
+  'ServiceExchange: with an Expect header and the interim response %j, the response timeout ' +
+    'fires: %s',
   (response, isLate) => {
     const { receive, respond, exchange, failed } = start()
     receive(POST.replace('Host', 'Expect: 100-continue\r\nHost'))
@@ -342,13 +346,13 @@ test.each([
   },
 )
 
-test('forwarding: a grpc-timeout header extends the default timeout', () => {
+test('ServiceExchange: a grpc-timeout header extends the default response timeout', () => {
   const { receive, exchange } = start({ timeoutMs: 120_000 })
   receive(GET.replace('Host', 'grpc-timeout: 5M\r\nHost'))
   expect(exchange.deadlineMs - performance.now()).toBe(300_000)
 })
 
-test('forwarding: the timeout no longer applies once the response has started', () => {
+test('ServiceExchange: the response timeout no longer applies once the response has started', () => {
   const { receive, respond, exchange, stream, closed } = start()
   receive(GET)
   respond('HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nhi')
@@ -357,7 +361,7 @@ test('forwarding: the timeout no longer applies once the response has started', 
   expect(closed).not.toHaveBeenCalled()
 })
 
-test('forwarding: flow-control credit is returned once the socket has written the bytes', () => {
+test('ServiceExchange: flow-control credit is returned once the bytes are written to the service socket', () => {
   const { receive, stream, socket, pool } = start()
   receive(POST)
   socket().needsDrain = true
@@ -367,7 +371,7 @@ test('forwarding: flow-control credit is returned once the socket has written th
   expect(stream.consumedBytes).toBe(POST.length + 4)
 })
 
-test('forwarding: a full tunnel pauses the socket until it drains', () => {
+test('ServiceExchange: tunnel backpressure pauses the service socket until the tunnel drains', () => {
   const { receive, respond, exchange, stream, socket } = start()
   receive(GET)
   stream.takes = false
@@ -377,13 +381,13 @@ test('forwarding: a full tunnel pauses the socket until it drains', () => {
   expect(socket().isPaused).toBe(false)
 })
 
-test('forwarding: connection-bound auth without a client connection ID gets a new socket', () => {
+test('ServiceExchange: an NTLM or Negotiate request without a client connection ID gets a new socket', () => {
   const { receive, socket } = start()
   receive(GET.replace('\r\n\r\n', '\r\nAuthorization: Negotiate abc\r\n\r\n'))
   expect(socket()).toMatchObject({ reused: false, boundTo: [undefined] })
 })
 
-test('forwarding: connection-bound auth binds the socket to the client connection', () => {
+test('ServiceExchange: NTLM or Negotiate authentication pins the socket to the client connection', () => {
   const { receive, pool } = start()
   const id = '0123456789abcdef0123456789abcdef'
   const socket = new FakeSocket(true)
@@ -395,7 +399,7 @@ test('forwarding: connection-bound auth binds the socket to the client connectio
   expect(socket.written).not.toContain(id)
 })
 
-test('forwarding → spliced: a 101 splices the stream to the socket, then early data is sent', () => {
+test('ServiceExchange: after a 101, the stream is spliced to the socket and buffered client data is sent', () => {
   const { receive, respond, exchange, stream, socket, closed } = start()
   receive(`${UPGRADE}early`)
   expect(socket().written).not.toContain('early')
@@ -408,7 +412,7 @@ test('forwarding → spliced: a 101 splices the stream to the socket, then early
   expect([socket().isDestroyed, closed.mock.calls.length]).toEqual([false, 0])
 })
 
-test('forwarding → over: a service that declines the upgrade never sees the early data', () => {
+test('ServiceExchange: client data sent ahead of an upgrade never reaches a service that declines the upgrade', () => {
   const { receive, respond, stream, socket, pool } = start()
   receive(`${UPGRADE}GET /smuggled HTTP/1.1\r\n\r\n`)
   respond(OK)
@@ -417,7 +421,7 @@ test('forwarding → over: a service that declines the upgrade never sees the ea
   expect(pool.released).toEqual([socket()])
 })
 
-test('spliced → over: the exchange ends when its socket closes', async () => {
+test('ServiceExchange: an upgraded exchange ends when its socket closes', async () => {
   const { receive, respond, socket, closed } = start()
   receive(UPGRADE)
   respond(SWITCHING)
@@ -455,7 +459,8 @@ const CASES = STATE_NAMES.flatMap((state) =>
 )
 
 test.each(CASES)(
-  '%s → over: %s ends the exchange exactly once, and later events are ignored',
+  'ServiceExchange: in the state "%s", %s ends the exchange exactly once, and later events ' +
+    'are ignored',
   (state, event) => {
     const started = start()
     const { exchange, stream, closed, socket, pool } = started
@@ -480,7 +485,7 @@ test.each(CASES)(
 )
 
 test.each(['reading', 'forwarding'] as const)(
-  '%s → over: a FIN before the response aborts the exchange',
+  'ServiceExchange: in the state "%s", a FIN before the response aborts the exchange',
   (state) => {
     const started = start()
     STATES[state](started)
@@ -508,7 +513,7 @@ test("ServiceExchange: a traced request's spans are sent after its response", ()
   expect(writtenTo(stream)).toMatch(/\r\n\r\nhib{16}[0-9a-f]{32} \d+ 200 1 a \n$/)
 })
 
-test('ServiceExchange: a close-delimited body is sent chunked so that spans can follow it', () => {
+test('ServiceExchange: a close-delimited body is sent chunked so that trace spans can follow it', () => {
   const { receive, respond, pool, stream } = start()
   receive(TRACED)
   respond('HTTP/1.0 200 OK\r\n\r\nhi')
@@ -517,7 +522,7 @@ test('ServiceExchange: a close-delimited body is sent chunked so that spans can 
   expect(writtenTo(stream)).toMatch(/\r\n0\r\n\r\nb{16}[0-9a-f]{32} \d+ 200 1 a \n$/)
 })
 
-test('ServiceExchange: spans also follow a response generated by the agent', () => {
+test('ServiceExchange: trace spans are sent after a response that the agent itself generates', () => {
   const { receive, exchange, stream } = start()
   receive(TRACED)
   exchange.expired()

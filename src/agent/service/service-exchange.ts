@@ -56,9 +56,7 @@ export interface ServiceExchangeOptions extends Http1CarrierOptions, ReadOptions
   readonly http2: Pick<Http2Pools, 'prefersHttp1' | 'hasDedicatedFor' | 'obtain'> | undefined
   /** Whether clients can half-close an upgraded connection. */
   readonly halfCloses: boolean
-  /**
-   * How long the service may go without accepting request bytes or responding. 0 means no limit.
-   */
+  /** Response timeout, restarted whenever the service accepts request bytes. 0 means no limit. */
   readonly timeoutMs: number
   readonly reasons: FailureReasons
   /** The service's health check. Requests are declined while it is failing. */
@@ -80,14 +78,14 @@ interface ForwardingState {
   readonly kind: 'forwarding'
   readonly request: ServiceRequest
   readonly body: BodyDecoder
-  /** Undefined while waiting for an HTTP/2 connection. */
+  /** Sends the request to the service. Undefined while waiting for an HTTP/2 connection. */
   carrier: ServiceCarrier | undefined
   /**
-   * Bytes waiting for a carrier or, in an upgrade request, for the 101 response. At most one
-   * window.
+   * Request bytes buffered until a connection to the service is available or, in an upgrade
+   * request, until the 101 response. Bounded by the stream's flow-control window.
    */
   pending: Uint8Array[]
-  /** Set once the request body is complete. */
+  /** The request trailers. Set once the request body is complete. */
   trailers: RawHeaders | undefined
   /** The body, buffered for a retry. Set only during the first attempt over HTTP/2. */
   retryBuffer: RetryBuffer | undefined
@@ -136,9 +134,9 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
   private head: RequestHead | undefined
   /** Bytes received from the stream for which no flow-control credit has been returned yet. */
   private uncreditedBytes = 0
-  /** Why the agent responded in place of the service. */
+  /** The failure reason, if the agent sent an error response instead of the service's response. */
   reason: string | undefined
-  /** True if the stream carried a notice that a client connection closed, instead of a request. */
+  /** True if the stream carried a "client connection closed" notification instead of a request. */
   isNotice = false
   requestBytes = 0
   private timeoutMs = 0
@@ -178,8 +176,8 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
 
   /**
    * Handles the node's FIN, which normally follows the response. An earlier FIN means that the
-   * client disconnected: the Go Piko's server signals that with a FIN, whereas this project's sends
-   * a reset.
+   * client disconnected. Only Go Piko servers signal a disconnect this way; Piko nodes send a
+   * reset.
    */
   end(): void {
     if (this.state.kind !== 'over') this.abort()
@@ -196,7 +194,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     this.finish(code !== undefined && isForwardableErrorCode(code) ? code : undefined)
   }
 
-  // Request.
+  // Request handling.
 
   private readHead(headReader: HeadReader, bytes: Uint8Array): void {
     const progress = headReader.push(bytes)
@@ -266,9 +264,9 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     const sharing = getSharingPolicy(request)
     if (sharing !== 'if-whole') obtain(sharing === 'always')
     else if (hasCompleteBody(state)) obtain(true)
-    // The body usually follows in the next frame of the same read. If no dedicated connection is
-    // available, treat a request whose body is merely late as shareable, to keep it out of the
-    // overflow pool.
+    // Wait one event-loop iteration, because the body usually follows in the next frame of the same
+    // read. If it is still incomplete and no dedicated connection is available, use the shared pool
+    // rather than the overflow pool.
     else setImmediate(() => obtain(hasCompleteBody(state) || !http2.hasDedicatedFor(request)))
   }
 
@@ -303,8 +301,9 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
   }
 
   /**
-   * Forwards the request body. In an upgrade request, bytes of the new protocol are held until the
-   * 101, because a service that declines the upgrade would parse them as another request.
+   * Forwards the request body. In an upgrade request, bytes of the new protocol are buffered until
+   * the 101 response, because a service that declines the upgrade would parse them as another
+   * request.
    */
   private forward({ carrier, body, request, pending }: ForwardingState, bytes: Uint8Array): void {
     if (carrier === undefined) {
@@ -355,7 +354,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
   /** Splices the stream and the socket together after a 101. HTTP framing no longer applies. */
   upgraded(service: Socket, rest: Uint8Array): void {
     const { stream, options, state } = this
-    assert(state.kind === 'forwarding', 'a carrier reports an upgrade only in the forwarding state')
+    assert(state.kind === 'forwarding', 'an upgrade must only be reported in the forwarding state')
     this.deadlineMs = Number.POSITIVE_INFINITY
     if (rest.length > 0) stream.write(rest)
     const splice = new Splice(stream, service, () => this.finish(), options.halfCloses)
@@ -389,20 +388,20 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
   }
 
   /**
-   * Handles the response timeout. Ignored while waiting for the client, whose next bytes restart
-   * it.
+   * Handles the response timeout. The timeout is ignored while the agent is waiting for more of the
+   * request body; the client's next bytes restart the timer.
    */
   expired(): void {
     if (this.response.status !== 0 || this.isWaitingForClient) return
     this.fail(this.options.reasons.timedOut(this.timeoutMs))
   }
 
-  // Response.
+  // Response handling.
 
   /** Ends the stream once the response is complete. */
   private onResponseComplete(): void {
     const { state } = this
-    assert(state.kind === 'forwarding', 'a response completes only in the forwarding state')
+    assert(state.kind === 'forwarding', 'a response must only complete in the forwarding state')
     this.stream.end()
     state.carrier?.release(state.body.done)
     this.setState(OVER)
@@ -460,7 +459,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     if (timeoutMs > 0) this.deadlineMs = performance.now() + timeoutMs
   }
 
-  // State.
+  // State accessors and transitions.
 
   private get isOver(): boolean {
     return this.state.kind === 'over'
@@ -470,7 +469,10 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
     return this.state.kind === 'forwarding' ? this.state.carrier : undefined
   }
 
-  /** True if the tunnel should get no more credit until `drained` is called. */
+  /**
+   * True while the service applies backpressure. No flow-control credit is returned to the tunnel
+   * until `drained` is called.
+   */
   private get isServiceFull(): boolean {
     return this.state.kind === 'forwarding' && this.state.carrier?.needsDrain !== false
   }
@@ -498,7 +500,7 @@ export class ServiceExchange implements StreamHandler, ServiceCarrierHandler, Wi
 
   private setState(next: State): void {
     const allowed: readonly State['kind'][] = TRANSITIONS[this.state.kind]
-    assert(allowed.includes(next.kind), 'the state machine allows this transition')
+    assert(allowed.includes(next.kind), 'the state transition must be valid')
     this.state = next
     if (next.kind === 'over') this.options.closed(this)
   }

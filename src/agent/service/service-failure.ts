@@ -16,7 +16,7 @@ import { explainTlsFailure } from '../../net/tls/explain-failure.ts'
 import { formatDuration } from '../../std/duration.ts'
 import type { HostPort } from '../../std/host-port.ts'
 
-/** Builds readable reasons for a missing or incomplete service response. */
+/** Builds human-readable failure reasons for a missing or incomplete service response. */
 export class FailureReasons {
   private readonly address: HostPort
   private readonly name: string
@@ -30,9 +30,9 @@ export class FailureReasons {
   }
 
   /**
-   * Describes a connection that was lost or never established. No `error` means that the service
-   * closed it. If `wasEstablished`, the handshake had succeeded, so the service does not count as
-   * unreachable.
+   * Describes a connection that was lost or never established. If `error` is undefined, the service
+   * closed the connection. If `wasEstablished` is true, the handshake had succeeded, so the service
+   * does not count as unreachable.
    */
   lost(error: Error | undefined, wasEstablished = false): ServiceFailure {
     const { address, name } = this

@@ -37,7 +37,7 @@ test('ServiceHealth: request results mark the service up or down', async () => {
   expect(vi.getTimerCount()).toBe(0)
 })
 
-test('ServiceHealth: dials a service that is down until it accepts a connection', async () => {
+test('ServiceHealth: probes an unhealthy service until it accepts a connection', async () => {
   const { server, port } = await listening()
   const accepted = vi.fn()
   server.on('connection', accepted)

@@ -19,13 +19,13 @@ export interface ServiceHealthOptions {
 
 /**
  * Passive health tracking for a listener's service. A request that cannot connect marks the service
- * down. Nodes then prefer other agents, so the service is dialled every few seconds until it
+ * down. Nodes then prefer other agents, so the service is probed every few seconds until it
  * recovers:
  *
  *     unknown ──▶ up ◀───── a check connects ───── down ──▶ checks
  *        └────────┴── a request cannot connect ─────▲
  *
- * A healthy service is never dialled, because some services log empty connections or ban the
+ * A healthy service is never probed, because some services log empty connections or ban the
  * client.
  */
 export class ServiceHealth {

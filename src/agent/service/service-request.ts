@@ -32,11 +32,14 @@ export interface ServiceRequest {
   /** Whether the request carries connection-bound credentials, such as NTLM. */
   readonly hasBoundAuth: boolean
   readonly isIdempotent: boolean
-  /** Set if the request is traced. */
+  /** The request's trace, or undefined if the request is not sampled. */
   readonly trace: ServiceTrace | undefined
 }
 
-/** A notice, encoded as a request head, that a client connection has closed. */
+/**
+ * A notification from the node that a client connection has closed. It is encoded as a request
+ * head.
+ */
 export interface ConnectionClosedNotice {
   readonly kind: 'connection-over'
   readonly connectionId: string
@@ -101,8 +104,8 @@ function mayEscapeBasePath(target: string, upgrade = ''): boolean {
 }
 
 /**
- * Removes path override headers in any spelling, since CGI maps punctuation in a header name to one
- * character (RFC 3875 §4.1.18).
+ * Removes headers that override the request path. Names are compared with punctuation normalized,
+ * because CGI maps all punctuation in a header name to `_` (RFC 3875 §4.1.18).
  */
 function withoutPathOverrideHeaders(headers: Readonly<RawHeaders>): RawHeaders {
   const normalize = (name: string): string => name.toLowerCase().replaceAll(/[^a-z\d]/g, '-')
@@ -140,8 +143,8 @@ export function getSender({ head: { headers } }: ServiceRequest): Sender {
 }
 
 /**
- * HTTP/1.1 allows a Content-Length or trailers, not both. Keeps the length unless the client
- * announces trailers.
+ * Returns true if the request body is sent with chunked encoding. HTTP/1.1 allows a Content-Length
+ * or trailers, but not both, so the length is kept unless the client announces trailers.
  */
 export function isSentInChunks({ framing, headers }: ServiceRequest): boolean {
   if (framing.kind !== 'length') return framing.kind === 'chunked'

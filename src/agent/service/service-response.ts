@@ -11,7 +11,9 @@ import { encodeLatin1 } from '../../net/http/latin1.ts'
 import type { Stream } from '../../yamux/session.ts'
 import type { ServiceTrace } from './service-trace.ts'
 
-/** A first body chunk up to this size is sent in the same frame as the head. */
+/**
+ * Maximum size of a first body chunk that is coalesced into the same frame as the response head.
+ */
 const COALESCE_BYTES_MAX = 4_096
 
 /** Writes a service's response to the tunnel stream, re-framing the body, then ends the stream. */
@@ -22,7 +24,7 @@ export class ServiceResponse implements ResponseHandler {
   private chunked = false
   /** Whether trailers follow a Content-Length body. */
   private hasLateTrailers = false
-  /** The response head, held back so that it can share a frame with the first body chunk. */
+  /** The response head, buffered so that it can share a frame with the first body chunk. */
   private pendingHead = ''
   status = 0
   headers: RawHeaders = []
@@ -33,7 +35,7 @@ export class ServiceResponse implements ResponseHandler {
   keepsAlive = false
   /** Whether the stream accepted the last write without queueing it. */
   writable = true
-  /** Set if the request is traced. */
+  /** The request's trace, or undefined if the request is not sampled. */
   trace: ServiceTrace | undefined
   /** Rewrites the headers sent to the client. `headers` keeps the service's originals. */
   rewrite: ((headers: RawHeaders) => RawHeaders) | undefined
@@ -88,7 +90,7 @@ export class ServiceResponse implements ResponseHandler {
     this.onComplete()
   }
 
-  /** Sends the head if it is being held back. */
+  /** Sends the buffered response head, if any. */
   flush(): void {
     if (this.pendingHead === '') return
     this.writable = this.stream.write(encodeLatin1(this.pendingHead))

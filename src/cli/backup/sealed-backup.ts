@@ -26,7 +26,10 @@ const SCRYPT = { N: 2 ** 15, r: 8, p: 3, maxmem: 64 * 1024 * 1024 }
 const CHUNK_BYTES = 64 * 1024
 const NEWLINE = 0x0a
 
-/** A backup file cannot be decrypted. The message is meant to follow the file name. */
+/**
+ * Thrown when a backup file cannot be decrypted. The caller prefixes the message with the file
+ * name.
+ */
 export class BackupError extends CodedError<'foreign' | 'format' | 'damaged' | 'passphrase'> {
   override readonly name = 'BackupError'
 }
@@ -78,9 +81,9 @@ export async function openBackup(file: Buffer, passphrase: string): Promise<Open
 /** Verifies the format and checksum, and returns the file without the checksum. */
 function verifyChecksum(file: Buffer): Buffer {
   const format = /^piko backup (\d+)\n/.exec(file.toString('latin1', 0, 32))?.[1]
-  if (format === undefined) throw new BackupError('foreign', 'it is not a Piko backup')
+  if (format === undefined) throw new BackupError('foreign', 'the file is not a Piko backup')
   if (format !== String(FORMAT)) {
-    throw new BackupError('format', `it has format ${format}; use the release that wrote it`)
+    throw new BackupError('format', `unsupported backup format ${format}; use the release that wrote it`)
   }
   const sealed = file.subarray(0, -CHECKSUM_BYTES)
   const checksum = createHash('sha256').update(sealed).digest()
@@ -114,7 +117,7 @@ function* decryptLines(sealed: Buffer, key: Buffer): Generator<Buffer> {
 
 async function deriveKey(passphrase: string, header: Buffer): Promise<Buffer> {
   const salt = header.subarray(FIRST_LINE.length, NONCE_OFFSET)
-  // Normalize, because systems encode accented letters differently.
+  // Apply Unicode normalization, because operating systems encode accented letters differently.
   const text = passphrase.normalize('NFC')
   return new Promise((resolve, reject) => {
     scrypt(text, salt, 32, SCRYPT, (error, key) => (error === null ? resolve(key) : reject(error)))

@@ -28,7 +28,7 @@ const list = listCommand({
     endpoint,
     tenant,
     path,
-    invalid === undefined ? admits : `${admits}, because it is invalid: ${invalid}`,
+    invalid === undefined ? admits : `${admits}, because the rule is invalid: ${invalid}`,
   ],
 })
 
@@ -37,8 +37,9 @@ const setRule = adminCommand({
   arguments: '<name>',
   summary: 'Create or replace an access rule',
   description:
-    'All nodes apply the rule within 2 s. Rules from the configuration are evaluated first, ' +
-    'then these rules in name order. Without --allow, the rule denies everyone.',
+    'All nodes apply the rule within 2 s. Rules from the configuration file are evaluated ' +
+      'first, then rules created with this command, in name order. Without --allow, the rule ' +
+      'denies everyone.',
   examples: [
     'piko admin set-rule www --endpoint www --allow public --rate 100/s',
     "piko admin set-rule grafana --endpoint grafana --allow login --claims 'groups: ops'",
@@ -56,7 +57,7 @@ const deleteRule = adminCommand({
   word: 'delete-rule',
   arguments: '<name>',
   summary: 'Delete an access rule',
-  description: 'Requests to its endpoints then fall through to later rules, or to proxy.auth.',
+  description: 'Requests that matched the rule then fall through to later rules, or to proxy.auth.',
   examples: ['piko admin delete-rule www'],
   flags: section({}),
   call: ({ positionals: [name = ''] }) => ({
@@ -85,7 +86,7 @@ const explain = defineCommand({
     }),
     tenant: text({
       ifEmpty: 'harmless',
-      help: 'Tenant of the request, if its host does not determine one.',
+      help: "Tenant of the request, if the URL's host does not imply one.",
     }),
   }),
   async run({ config, flags, positionals: [urlArgument = ''], context }) {

@@ -65,10 +65,10 @@ const undrain = adminCommand({
 const rebalance = adminCommand({
   word: 'rebalance',
   arguments: '<node|local>',
-  summary: "Move a node's above-average tunnels to other nodes",
+  summary: "Move a node's excess tunnels to other nodes",
   description:
-    'Asks agents to move tunnels to nodes that have fewer. No requests fail. If ' +
-    'upstream.rebalance is set, nodes do this automatically and gradually.',
+    'Asks agents to move the tunnels above the cluster average to nodes that have fewer. No ' +
+      'requests fail. If upstream.rebalance is set, nodes do this automatically and gradually.',
   examples: ['piko admin rebalance n1'],
   flags: NO_FLAGS,
   call: ({ positionals: [id] }) => nodeCall('POST', 'rebalance', id),
@@ -206,7 +206,7 @@ const revoke = adminCommand({
     }),
   }),
   call({ flags: { jti, sub, tenant: tenantId, expiresAt } }) {
-    if ((jti === '') === (sub === '')) throw new UsageError('give either --jti or --sub')
+    if ((jti === '') === (sub === '')) throw new UsageError('specify exactly one of --jti and --sub')
     const body = { jti, sub, tenant: tenantId, expires_at: expiresAt }
     const nonEmptyEntries = Object.entries(body).filter(([, value]) => value !== '')
     return {

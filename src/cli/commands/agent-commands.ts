@@ -39,7 +39,7 @@ import { checkArguments, UsageError, formatUsage } from '../usage.ts'
 const agentStartCommand = defineCommand({
   words: ['agent', 'start'],
   arguments: '',
-  summary: 'Register the listeners in a configuration file',
+  summary: 'Run an agent with the listeners from a configuration file',
   description:
     'Registers every listener in the file and forwards its requests to its service. The ' +
     'agent connects out to Piko, so the services need no public port.',
@@ -53,9 +53,9 @@ const agentStartCommand = defineCommand({
 })
 
 /**
- * A file with no listeners is rejected on reload, but an operator who removed the last network
- * still expects it to be closed. In that case, returns the configuration with empty network
- * allowlists.
+ * Handles a reload that was rejected because the file has no listeners. Returns the active
+ * configuration with all network allowlists emptied, because an operator who removes the last
+ * network listener expects access to end. Returns undefined for any other error.
  */
 function closeNetworks(
   config: AgentConfig,
@@ -111,14 +111,14 @@ function parseServices(positionals: readonly string[], endpoints: readonly strin
   }
   const specs = services.map(({ endpointId: id, addr: to }) => `${id}/${to}`)
   const duplicate = specs.find((service, index) => specs.indexOf(service) !== index)
-  if (duplicate !== undefined) throw new UsageError(`${duplicate} is given twice`)
+  if (duplicate !== undefined) throw new UsageError(`${duplicate} is specified twice`)
   for (const service of services) {
-    if (service.endpointId === '') throw new UsageError('an endpoint has no name')
+    if (service.endpointId === '') throw new UsageError('the endpoint name must not be empty')
     if (parseServiceAddress(service.addr) !== undefined) continue
     const problem =
       service.addr === ''
-        ? `${service.endpointId} has no address after a slash`
-        : `${service.addr} is not an address`
+        ? `${service.endpointId} has no address (expected <endpoint>/<addr>)`
+        : `${service.addr} is not a valid address`
     throw new UsageError(`${problem}; use ${SERVICE_ADDRESS_FORMS}`)
   }
   return services
@@ -160,7 +160,7 @@ const agentTlsCommand = defineCommand({
 const agentNetworkCommand = defineCommand({
   words: ['agent', 'network'],
   arguments: '<endpoint>',
-  summary: 'Register one endpoint for the hosts in a network',
+  summary: 'Register one endpoint that gives access to a network',
   description:
     'Registers the endpoint and forwards each connection to the target it requests, if ' +
     '--allow permits it. The server cannot extend that allowlist. Clients choose a target ' +
@@ -179,8 +179,8 @@ const enrollCommand = defineCommand({
   arguments: '',
   summary: 'Enroll this machine and print a token',
   description:
-    'For agents other than "piko agent", which enrolls automatically. The first run needs a ' +
-    'join key. Each run prints a new token for the upstream port.',
+    'Use this for custom agents; "piko agent" enrolls automatically. The first run needs a ' +
+      'join key. Each run prints a new token for the upstream port.',
   examples: [
     'piko enroll --state-dir /var/lib/piko --connect.name pump-17 --connect.join-key-file join.key',
     'piko enroll --state-dir /var/lib/piko --connect.name pump-17',
@@ -202,7 +202,7 @@ async function runTcpAgent(
   const [endpointId, addr] = positionals as [string, string]
   checkTcpAddress(addr)
   if (config.servesHttp && protocol !== 'tcp') {
-    throw new UsageError('--serves-http is for tcp listeners')
+    throw new UsageError('--serves-http only applies to tcp listeners')
   }
   const toAgentConfig = (changed: AgentTcpConfig): AgentConfig =>
     fromTcpConfig(changed, { endpointId, addr }, protocol)
@@ -211,7 +211,7 @@ async function runTcpAgent(
 
 function checkTcpAddress(addr: string): void {
   if (isTcpServiceAddress(addr)) return
-  throw new UsageError(`${addr} is not an address; use ${TCP_SERVICE_ADDRESS_FORMS}`)
+  throw new UsageError(`${addr} is not a valid address; use ${TCP_SERVICE_ADDRESS_FORMS}`)
 }
 
 /** Validates the arguments as `piko agent <kind>` would. Throws a UsageError. */

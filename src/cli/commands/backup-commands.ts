@@ -21,9 +21,12 @@ import { UsageError } from '../usage.ts'
 
 const PASSPHRASE_VARIABLE = 'PIKO_BACKUP_PASSPHRASE'
 const PASSPHRASE_CHARACTERS_MIN = 12
-/** Stays below the API's request body limit of 512 KiB. */
+/** Maximum size of an import batch, just below the API's request body limit of 512 KiB. */
 const BATCH_BYTES_MAX = 500 * 1024
-/** Keeps batches short, because a node serves no traffic while it imports one. */
+/**
+ * Maximum number of records per import batch. A node serves no traffic while it imports a batch, so
+ * batches must be small.
+ */
 const BATCH_RECORDS_MAX = 1_000
 
 /**
@@ -48,7 +51,7 @@ const exportCommand = defineCommand({
   async run({ config, flags, positionals: [file = ''], context }) {
     const passphrase = readPassphrase(flags.passphraseFile, context)
     if (passphrase.length < PASSPHRASE_CHARACTERS_MIN) {
-      throw new UsageError(`the passphrase needs at least ${PASSPHRASE_CHARACTERS_MIN} characters`)
+      throw new UsageError(`the passphrase must be at least ${PASSPHRASE_CHARACTERS_MIN} characters long`)
     }
     if (existsSync(file)) throw new UsageError(`${file} already exists and will not be overwritten`)
     const summary = { file, records: 0 }
@@ -89,8 +92,8 @@ const importCommand = defineCommand({
     }
     for (const kind of kinds) {
       context.warn(
-        `piko: warning: the node stored records of kind ${kind}, but does not recognize that ` +
-          'kind\n',
+        `piko: warning: the backup contains records of kind ${kind}, which the node stored ` +
+          'but does not recognize\n',
       )
     }
     for (const warning of writeWarnings(total)) context.warn(warning)
@@ -99,13 +102,15 @@ const importCommand = defineCommand({
 })
 
 /**
- * A backup contains no tombstones, so nodes cannot tell which restored records had been deleted.
+ * Formats the warning that an import can undo deletions. A backup contains no tombstones, so nodes
+ * cannot tell which restored records had been deleted.
  */
 function formatRestoreWarning(overwrites: boolean): string {
   return (
-    'piko: warning: devices, join keys, tenants, rules and shares that were removed or revoked ' +
-    `after the backup ${overwrites ? 'are back' : 'may be back'}; check them, and repeat ` +
-    'the revocations and blocks that the cluster has lost\n'
+    'piko: warning: devices, join keys, tenants, rules and shares that were removed or ' +
+      'revoked after the backup ' +
+      `${overwrites ? 'have been restored' : 'may have been restored'}; review them, and ` +
+      'reapply any revocations and blocks that the cluster has lost\n'
   )
 }
 
@@ -114,7 +119,7 @@ function readPassphrase(file: string, { env }: CommandContext): string {
   if ('refused' in content) throw new UsageError(`${file} ${content.refused}`)
   const passphrase = content.text.replace(/[\r\n]+$/, '')
   if (passphrase !== '') return passphrase
-  throw new UsageError(`give a passphrase with --passphrase-file or ${PASSPHRASE_VARIABLE}`)
+  throw new UsageError(`a passphrase is required; use --passphrase-file or ${PASSPHRASE_VARIABLE}`)
 }
 
 async function* exportPages(
@@ -128,7 +133,8 @@ async function* exportPages(
   let cursor: string | undefined
   do {
     let page = await read({ cursor })
-    // Only send the key if the node asks for it, because older nodes reject the unknown property.
+    // Only send `seal_key` if the node withheld records that it must encrypt. Older nodes reject
+    // the unknown property.
     if (page.withheld !== undefined) page = await read({ cursor, seal_key: key })
     const unsealed = page.sealed === undefined ? [] : openRecords(page.sealed, key)
     const records = unsealed.concat(page.records)
@@ -172,7 +178,7 @@ async function importRecords(config: ApiConfig, backup: OpenedBackup, overwrite:
   const results: ImportedDocument[] = []
   let count = 0
   for (const batch of splitIntoBatches(backup.records)) {
-    const operation = `import the records (${count} of ${backup.count} are done)`
+    const operation = `import the records (${count} of ${backup.count} imported)`
     const body = { records: batch, overwrite }
     const call = { operation, method: 'POST', path: 'records/import', body } as const
     results.push((await callApi(config, call)) as ImportedDocument)

@@ -10,8 +10,9 @@ const renew = adminCommand({
   arguments: '<name>',
   summary: 'Renew an automatic certificate now, with a new key',
   description:
-    'Skips any failure backoff, and warns about CA rate limits that the order may hit. "piko ' +
-    'status certificates" shows the names and the progress of the order.',
+    'Orders the certificate now, ignoring any retry backoff, and warns about CA rate limits ' +
+      'that the order may hit. "piko status certificates" shows the names and the order\'s ' +
+      'progress.',
   examples: [
     'piko admin certificate renew piko.example.com',
     "piko admin certificate renew '*.piko.example.com'",
@@ -44,16 +45,16 @@ const newAccount = adminCommand({
   arguments: '',
   summary: 'Register a new account with the certificate authority',
   description:
-    'Use this if the account key has leaked. Existing certificates stay in use, and failing ' +
-    'names are retried immediately. CAA records with accounturi must be updated to the new ' +
-    'URL.',
+    'Use this if the account key has leaked. Existing certificates stay in use, and failed ' +
+      'orders are retried immediately. CAA records with accounturi must be updated to the new ' +
+      'account URL.',
   examples: ['piko admin certificate new-account'],
   flags: NO_FLAGS,
   call: () => ({ operation: 'register a new account', method: 'POST', path: 'acme/account' }),
 })
 
 function certificateCall(verb: 'renew' | 'revoke', name: string): ApiCall {
-  if (!/\w/.test(name)) throw new UsageError(`${JSON.stringify(name)} is not a host name`)
+  if (!/\w/.test(name)) throw new UsageError(`${JSON.stringify(name)} is not a valid host name`)
   const operation = `${verb} the certificate of ${JSON.stringify(name)}`
   return { operation, method: 'POST', path: `certificates/${encodeURIComponent(name)}/${verb}` }
 }

@@ -7,7 +7,8 @@ import { beginsWith, getCommandPaths } from '../find-command.ts'
 import { UsageError } from '../usage.ts'
 
 /**
- * Builds the `piko completion` command. `allCommands` is injected because it includes this command.
+ * Builds the `piko completion` command. The command list is injected, because it includes this
+ * command and importing it would be circular.
  */
 export function createCompletionModule(allCommands: () => Promise<readonly Command[]>) {
   const command = definePlainCommand({
@@ -27,7 +28,7 @@ export function createCompletionModule(allCommands: () => Promise<readonly Comma
       if (shell === undefined) {
         const suggestion = nearest(word, SHELLS)
         const hint = suggestion === undefined ? '' : `; did you mean ${suggestion}?`
-        throw new UsageError(`no completion for ${JSON.stringify(word)}${hint}`)
+        throw new UsageError(`unsupported shell ${JSON.stringify(word)}${hint}`)
       }
       context.print(completionScript(shell, await allCommands()))
       return ExitCode.ok
@@ -38,7 +39,7 @@ export function createCompletionModule(allCommands: () => Promise<readonly Comma
 
 /** The completion data for a flag. */
 interface FlagCompletion {
-  /** For example, `--log.level`. */
+  /** The flag name, e.g. `--log.level`. */
   readonly name: string
   readonly help: string
   readonly takesValue: boolean

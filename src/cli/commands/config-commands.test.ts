@@ -42,7 +42,7 @@ test.each([
   },
 )
 
-test('config check accepts the program as an argument', async () => {
+test('config check accepts the program name as an argument', async () => {
   const yaml = file('log: { level: warn }\n')
   expect(await piko('config', 'check', 'server', yaml)).toMatchObject({ code: 0 })
   expect(await piko('config', 'check', 'agent', yaml)).toEqual({
@@ -52,7 +52,7 @@ test('config check accepts the program as an argument', async () => {
   })
 })
 
-test('config check accepts the file through --config.path, like the programs do', async () => {
+test('config check accepts the config file path in --config.path', async () => {
   const yaml = file(SERVER)
   const expected = await piko('config', 'check', yaml)
   expect(await piko('config', 'check', 'server', '--config.path', yaml)).toEqual(expected)
@@ -82,7 +82,7 @@ test.each([
   [['config', 'check', 'sever', 'x.yaml'], '"sever" is not one of'],
   [['config', 'check', 'sever', 'x.yaml'], 'did you mean server?'],
   [['config', 'check', 'server', 'x.yaml', 'y'], 'unexpected argument "y"'],
-  [['config', 'check', '/nowhere.yaml'], 'cannot be read: there is no such file'],
+  [['config', 'check', '/nowhere.yaml'], 'cannot be read: no such file'],
   [['config', 'schema'], '<server|agent'],
   [['config', 'schema', 'toaster'], '"toaster" is not one of'],
   [['completion', 'bsh'], 'did you mean bash?'],
@@ -97,7 +97,7 @@ test('config check requires the program name if the file is ambiguous', async ()
   const { code, stderr } = await piko('config', 'check', file('log: { level: warn }\n'))
   expect(code).toBe(2)
   expect(stderr).toMatch(
-    /could configure server or agent.*name the program: piko config check server/,
+    /configures server or agent.*specify the program: piko config check server/,
   )
 })
 

@@ -28,7 +28,7 @@ const PROGRAM_NAMES = Object.keys(CONFIG_KINDS)
 const { expandEnv } = configFlags.fields.config.fields
 const path = text({
   ifEmpty: 'harmless',
-  help: 'File to check, as an alternative to the argument.',
+  help: 'File to check, as an alternative to the <file> argument.',
 })
 
 const configCheckCommand = definePlainCommand({
@@ -36,9 +36,9 @@ const configCheckCommand = definePlainCommand({
   arguments: `[${PROGRAM_NAMES.join('|')}] [<file>]`,
   summary: 'Check a configuration file',
   description:
-    'Prints the resolved configuration, with defaults filled in and secrets masked, or else ' +
-    'every error in the file and in the keys and certificates it references. If the program ' +
-    "is not given, it is inferred from the file's top-level keys.",
+    'Validates the file and the keys and certificates it references. Prints all errors or, ' +
+      'if there are none, the resolved configuration with defaults filled in and secrets ' +
+      "masked. If the program is not given, it is inferred from the file's top-level keys.",
   examples: [
     'piko config check server.yaml',
     'piko config check server --config.path server.yaml',
@@ -80,7 +80,7 @@ function parseCheckArguments(
   if (file === undefined)
     throw new UsageError(`<file> is missing; usage: ${formatUsage(configCheckCommand)}`)
   if (args.length > 2)
-    throw new UsageError('give the file as an argument or by --config.path, not both')
+    throw new UsageError('specify the file as an argument or with --config.path, not both')
   return { file, named: args.length > 1 ? args[0] : undefined }
 }
 
@@ -130,7 +130,7 @@ function guessKind(file: string, content: FileText): string {
   }
   const words = scores.filter(({ score }) => score === best).map(({ word }) => word)
   throw new UsageError(
-    `${file} could configure ${words.join(' or ')}; name the program: ` +
-      `piko config check ${first.word} ${file}`,
+    `cannot tell whether ${file} configures ${words.join(' or ')}; specify the program: piko ` +
+      `config check ${first.word} ${file}`,
   )
 }

@@ -32,8 +32,8 @@ import { UsageError } from '../usage.ts'
 const output = choice(['text', 'json'], { basic: true, help: 'Output format.' })
 
 /**
- * The union of all agent types' settings. Where they share a setting, the later definition is the
- * more permissive one.
+ * The settings of `piko doctor`: the union of the settings of all agent types. If several types
+ * define a setting, the most permissive definition comes last and wins.
  */
 export const doctorConfig = section(
   {
@@ -89,11 +89,12 @@ const doctorCommand = defineCommand({
     const endpointIds = [...new Set([...positionals.slice(0, 1), ...configuredIds])]
     const [first] = endpointIds
     if (first === undefined) {
-      throw new UsageError('no endpoint; use piko doctor <endpoint> <addr>, or --config.path')
+      throw new UsageError('no endpoint specified; run piko doctor <endpoint> <addr>, or use --config.path')
     }
     const target = parseTarget(config.target)
     if (target !== undefined && networks.length === 0) {
-      throw new UsageError('--target needs a network: <endpoint> with --allow, or its listener')
+      throw new UsageError('--target requires a network: pass <endpoint> with --allow, or configure a network ' +
+        'listener')
     }
     const { connect: settings, stateDir } = config
     const { url, tenantId, name, timeoutMs } = settings
@@ -151,7 +152,7 @@ function collectListeners(
   if (endpointId === undefined) return { services, networks }
   if (addr !== undefined) services.unshift({ endpointId, addr })
   else if (allow.length > 0) networks.unshift({ endpointId, allow })
-  else throw new UsageError('<addr> is missing; it can only be omitted for a network, with --allow')
+  else throw new UsageError('<addr> is missing; it can only be omitted when checking a network with --allow')
   return { services, networks }
 }
 

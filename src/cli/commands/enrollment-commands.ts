@@ -53,7 +53,7 @@ const createJoinKey = defineCommand({
     labels: labelList({ help: 'Labels to attach to the agents in the agent list.' }),
     approve: flag({ help: 'Require "piko admin agent approve" before an agent can connect.' }),
     reenroll: choice(['never', 'approve', 'allow'], {
-      help: 'Whether a re-imaged device may reuse the name of an agent that is gone.',
+      help: 'Whether a re-imaged device may reuse the name of an offline agent.',
     }),
   }),
   async run({ config, flags: { expiresInMs, labels, shared, reenroll, ...keyOptions }, context }) {
@@ -124,9 +124,9 @@ const approveAgent = adminCommand({
   arguments: '<name>',
   summary: 'Approve a pending agent',
   description:
-    'An agent is pending if it is new, re-imaged or forgotten. Compare its key fingerprint ' +
-    'with the one in its log; a forgotten agent requires --key-fingerprint. The agent ' +
-    'connects on its next retry.',
+    'An agent is pending if it is new or re-imaged, or if the cluster has lost its ' +
+      "enrollment. Compare its key fingerprint with the one in the agent's log; a lost " +
+      'enrollment requires --key-fingerprint. The agent connects on its next retry.',
   examples: ['piko admin agent approve pump-17'],
   flags: section({
     tenant: tenantFlag,
@@ -203,13 +203,13 @@ export const COMMANDS: readonly Command[] = [
   agentCommand(
     'remove',
     'Remove an enrolled agent and deny it access',
-    'Within 2 s, all nodes close its tunnels. Its name and key pair are rejected until you ' +
-      'run "piko admin agent clear".',
+    "Within 2 s, all nodes close the agent's tunnels. Its name and key pair are rejected " +
+      'until you run "piko admin agent clear".',
   ),
   agentCommand(
     'clear',
-    'Forget an enrolled agent and free its name',
-    'Its name and key pair can then enroll again with a join key. A lost device may still ' +
-      'have its join key, so delete that key first.',
+    "Delete an agent's enrollment and free its name",
+    "The agent's name and key pair can then be enrolled again with a join key. A lost device " +
+      'may still have its join key, so delete that key first.',
   ),
 ]

@@ -38,9 +38,10 @@ const eventsCommand = defineCommand({
   arguments: '',
   summary: 'Show or follow cluster events',
   description:
-    'Shows recent events from all nodes: endpoints, agents and nodes coming and going, ' +
-    'expiring certificates, and limits. With --follow, it streams new events and reconnects ' +
-    'without missing any if its node stops; JSON output is then one event per line.',
+    'Shows recent events from all nodes: endpoints, agents and nodes going online or ' +
+      'offline, expiring certificates, and limits being reached. With --follow, it streams new ' +
+      'events, and reconnects without missing any if the node stops; JSON output is then one ' +
+      'event per line.',
   examples: [
     'piko status events --output table',
     'piko status events --follow --types endpoint.*,node.*',
@@ -136,7 +137,7 @@ function formatEvent(event: PikoEvent, format: OutputFormat): string {
 }
 
 function toTableRow(event: PikoEvent): TableRow {
-  // For example, `reason=closed agent=vm1`.
+  // Format the event's data as key=value pairs, e.g. `reason=closed agent=vm1`.
   const dataPairs = Object.entries(event.data).map(
     ([name, value]) => `${name}=${typeof value === 'string' ? value : JSON.stringify(value)}`,
   )

@@ -83,7 +83,7 @@ const forwardStdioCommand = defineCommand({
 const forwardStartCommand = defineCommand({
   words: ['forward', 'start'],
   arguments: '',
-  summary: 'Forward the ports in a configuration file',
+  summary: 'Forward the ports listed in a configuration file',
   description: 'Opens every local port in the file and forwards each to its TCP endpoint.',
   examples: ['piko forward start --config.path forward.yaml'],
   root: forwardConfig,
@@ -94,10 +94,13 @@ const forwardStartCommand = defineCommand({
 
 function checkAddress(addr: string): void {
   if (parseLocalAddress(addr) !== undefined) return
-  throw new UsageError(`${addr} is not an address; use ${LOCAL_ADDRESS_FORMS}`)
+  throw new UsageError(`${addr} is not a valid address; use ${LOCAL_ADDRESS_FORMS}`)
 }
 
-/** Imports run-program.ts lazily too, because `forward stdio` needs neither logging nor reloads. */
+/**
+ * Runs a long-running forward. Its modules are imported lazily, because `forward stdio` needs
+ * neither logging nor configuration reloads.
+ */
 async function runForward<Root extends Section>(
   options: Omit<ProgramOptions<Root, ForwardConfig>, 'create'>,
 ): Promise<number> {

@@ -38,11 +38,11 @@ test('health: a port with no health route is unhealthy', async () => {
   expect((await health('--server.url', url)).code).toBe(1)
 })
 
-test('health: a refused connection is a failure, except with --optional', async () => {
+test('health: "connection refused" is a failure unless --optional is set', async () => {
   const url = 'http://127.0.0.1:1'
   const refused = await health('--server.url', url)
   expect(refused.code).toBe(1)
-  expect(refused.output).toContain(`nothing listens at ${url}`)
+  expect(refused.output).toContain(`connection refused at ${url}`)
   expect((await health('--server.url', url, '--optional')).code).toBe(0)
 })
 

@@ -40,8 +40,7 @@ export const healthConfig = section({
   }),
   optional: flag({
     help:
-      'Succeed if nothing is listening at the URL, since an ' +
-      'agent may run without a metrics port.',
+      'Succeed if the connection is refused, since an agent may run without a metrics port.',
   }),
   timeoutMs: duration({ default: '5s', help: 'Response timeout.' }),
   ...orFile(
@@ -72,7 +71,7 @@ const healthCommand = defineCommand({
   },
 })
 
-/** The program is unhealthy or did not respond. */
+/** Thrown when the node or agent is unhealthy or does not respond. */
 class HealthError extends CodedError<'unhealthy'> {
   override readonly name = 'HealthError'
 
@@ -92,12 +91,14 @@ async function checkHealth(config: HealthConfig): Promise<string> {
     if (result !== undefined) return result
   }
   const notListeningMessage =
-    'nothing listens at ' + `${configuredUrl === '' ? LOCAL_URLS.join(' or ') : configuredUrl}`
+    'connection refused at ' + `${configuredUrl === '' ? LOCAL_URLS.join(' or ') : configuredUrl}`
   if (config.optional) return notListeningMessage
-  throw new HealthError(`${notListeningMessage}; check that the program runs, and --server.url`)
+  throw new HealthError(`${notListeningMessage}; check that the program is running and that --server.url is correct`)
 }
 
-/** Checks one URL. Resolves with undefined if nothing is listening at `base`. */
+/**
+ * Checks the health of the program at `base`. Resolves with undefined if the connection is refused.
+ */
 async function checkUrl(
   base: string,
   config: HealthConfig,

@@ -48,7 +48,7 @@ test('a custom port appears in the URLs, and no secrets are printed', async () =
 test.each([
   [{ wildcard: 'true' }, { host: '', port: 53 }, 'for UDP and TCP.'],
   [{ 'acme.dns.bind-addr': '[::1]:8053' }, { host: '::1', port: 8053 }, 'it to port 8053.'],
-])("%j enables the node's name server and prints its NS record", async (flags, address, text) => {
+])('piko init %j enables the built-in DNS server and prints the NS record to create', async (flags, address, text) => {
   const dir = newDir()
   const printed = await init(dir, flags)
   expect(printed).toMatch(/_acme-challenge\.piko\.example\.com\. +NS +piko\.example\.com\.\n/)
@@ -63,16 +63,16 @@ test('an example.com email address causes a warning', async () => {
   expect(await init(newDir(), { email: 'ops@my-example.com' })).not.toContain('warning')
 })
 
-test('nothing is written if one of the files already exists, even as a dangling symlink', async () => {
+test('piko init writes nothing if an output file already exists, even as a dangling symlink', async () => {
   const dir = newDir()
   mkdirSync(dir)
   symlinkSync('elsewhere', join(dir, 'cluster.secret'))
-  await expect(init(dir)).rejects.toThrow('cluster.secret exists, so nothing was written')
+  await expect(init(dir)).rejects.toThrow('cluster.secret already exists, so nothing was written')
   expect(readdirSync(dir)).toEqual(['cluster.secret'])
 })
 
 test('a domain that cannot get a certificate is rejected', async () => {
-  await expect(init(newDir(), { domain: 'piko.localhost' })).rejects.toThrow('no authority')
+  await expect(init(newDir(), { domain: 'piko.localhost' })).rejects.toThrow('no CA issues')
 })
 
 test.each(['https://piko.example.com', '*.example.com', 'a.example:443', '10.0.0.1', 'piko'])(

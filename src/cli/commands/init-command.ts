@@ -82,8 +82,8 @@ function nameServerAddress({ wildcard, acme }: InitConfig): HostPort | undefined
 function validateDomain(domain: string): string | undefined {
   if (/(^|\.)localhost$/i.test(domain)) {
     return (
-      'no CA issues certificates for localhost; on your own machine, piko server needs no ' +
-      'settings'
+      'no CA issues certificates for localhost; for local use, run piko server without any ' +
+        'settings'
     )
   }
   const isName =
@@ -117,8 +117,8 @@ const initCommand = definePlainCommand({
     context.print(nextSteps(flags))
     if (EXAMPLE_EMAIL.test(flags.email)) {
       context.warn(
-        `warning: ${flags.email} is only an example, and a certificate authority may reject ` +
-          `it; set acme.email to your own address in ${join(flags.dir, 'server.yaml')}\n`,
+        `warning: ${flags.email} is an example address, which a certificate authority may ` +
+          `reject; set acme.email to your own address in ${join(flags.dir, 'server.yaml')}\n`,
       )
     }
     return ExitCode.ok
@@ -133,7 +133,7 @@ function writeAll(dir: string, files: Readonly<Record<string, string>>): void {
     (file) => lstatSync(file, { throwIfNoEntry: false }) !== undefined,
   )
   if (existingPath !== undefined) {
-    throw new UsageError(`${existingPath} exists, so nothing was written; choose another --dir`)
+    throw new UsageError(`${existingPath} already exists, so nothing was written; choose another --dir`)
   }
   const written: string[] = []
   try {
@@ -256,7 +256,7 @@ function networkStep(config: InitConfig): string {
   const width = Math.max(...records.map(([name]) => name.length))
   const table = records.map(([name, data]) => `   ${name.padEnd(width)}  ${data}`).join('\n')
   const ports = `${bindAddr.port} and ${redirectAddr.port}`
-  const step = `Create these DNS records, and open the ports ${ports}:\n\n${table}`
+  const step = `Create these DNS records, and open ports ${ports}:\n\n${table}`
   if (dnsAddr === undefined) return step
   const forward = dnsAddr.port === 53 ? '' : `, and forward it to port ${dnsAddr.port}`
   return `${step}

@@ -42,8 +42,8 @@ interface InstallOptions extends Omit<Command, 'sections' | 'execute'> {
 }
 
 /**
- * Defines an install command. The valid flags depend on the positional arguments, so `read` parses
- * them.
+ * Defines a `piko install` command. Flag parsing is left to the `read` callback, because the valid
+ * flags depend on the positional arguments.
  */
 function installCommand({ flags, root, read, ...helpInfo }: InstallOptions): Command {
   const sections = [flags, root, configFlags]
@@ -81,7 +81,7 @@ function installCommand({ flags, root, read, ...helpInfo }: InstallOptions): Com
 function runningProgram(): ProgramFiles {
   if (isSea()) return { file: process.execPath, node: undefined }
   const file = realpathSync(process.argv[1] as string)
-  if (file.endsWith('.ts')) throw new Error('only the built program can be installed: make piko')
+  if (file.endsWith('.ts')) throw new Error('cannot install from source files; build the program first with "make piko"')
   return { file, node: process.execPath }
 }
 
@@ -106,7 +106,7 @@ async function reportStartup(
     const statusText =
       outcome === 'ended'
         ? 'did not start. systemd retries every second; fix the cause and run this again'
-        : 'is running, but has no tunnel yet. It keeps retrying, including while it waits for ' +
+        : 'is running, but has no tunnel yet. The agent keeps retrying, and may be waiting for ' +
           'approval'
     context.warn(
       `${readUnitLog(unit, startMs)}\n\npiko: ${unit} ${statusText}. Log: journalctl -u ${unit}\n`,
@@ -218,7 +218,7 @@ function findOnlyAgent(): string {
   const names = units.flatMap((unit) => /^piko-agent@(.+)\.service$/.exec(unit)?.[1] ?? [])
   if (names.length === 1) return names[0] as string
   throw new UsageError(
-    names.length === 0 ? 'no agent is installed' : `give --name with one of ${names.join(', ')}`,
+    names.length === 0 ? 'no agent is installed' : `several agents are installed; set --name to one of ${names.join(', ')}`,
   )
 }
 

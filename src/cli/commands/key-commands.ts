@@ -44,7 +44,10 @@ const keyGenerate = definePlainCommand({
   },
 })
 
-/** Never overwrites an existing file, which may hold the key for tokens still in use. */
+/**
+ * Writes a new key file. Never overwrites an existing file, which may hold the key for tokens still
+ * in use.
+ */
 function writeNewFile(path: string, text: string): void {
   try {
     writeFileSync(path, text, { flag: 'wx', mode: 0o600 })

@@ -21,7 +21,8 @@ import type { MissingNode } from '../../server/rpc/gather.ts'
 
 interface ListCommandOptions<Item, Flags extends Section> {
   /**
-   * The subcommand after `piko status`. Also the default for the API path and the list property.
+   * The subcommand after `piko status`. It is also the default API path and the default name of the
+   * response property that holds the list.
    */
   readonly word: string
   readonly path?: string | ((positionals: readonly string[]) => string)
@@ -54,7 +55,7 @@ export function listCommand<Item, Flags extends Section>(
         path: typeof path === 'string' ? path : path(positionals),
         query: query?.(flags) ?? {},
       })
-      for (const [id, error] of missing) context.warn(`node ${id} is missing: ${error}\n`)
+      for (const [id, error] of missing) context.warn(`results from node ${id} are missing: ${error}\n`)
       const document = { value: { [list]: items }, headings, rows: (items as Item[]).map(row) }
       context.print(renderStatus(document, config.output))
       return ExitCode.ok
@@ -68,7 +69,9 @@ interface ListRequest {
   readonly query: Readonly<Record<string, string>>
 }
 
-/** Fetches all pages of a list, and collects the nodes that failed to contribute to it. */
+/**
+ * Fetches all pages of a list. Also returns the nodes whose results are missing, with their errors.
+ */
 async function fetchList(config: ApiConfig, { list, path, query }: ListRequest) {
   const items: unknown[] = []
   const missing = new Map<string, string>()
@@ -314,7 +317,8 @@ const revocations = listCommand({
 const certificates = listCommand({
   word: 'certificates',
   summary: 'List automatic certificates and their order status',
-  description: "Lists each name with its state, its next order attempt and the CA's last error.",
+  description: 'Lists each host name with its certificate state, the time of the next order attempt and ' +
+    "the CA's last error.",
   examples: ['piko status certificates --output table'],
   flags: section({}),
   headings: ['NAME', 'STATE', 'EXPIRES', 'NEXT ATTEMPT', 'LAST ERROR'],

@@ -12,7 +12,7 @@ const list = defineCommand({
   summary: 'List the nodes that count toward quorum',
   description:
     'Without state_url, enrolling, approving and clearing agents requires a quorum: a ' +
-    'majority of these nodes, or exactly half if that includes the first one.',
+      'majority of these nodes, or exactly half if that includes the first node listed.',
   examples: ['piko status members --output table'],
   root: apiConfig,
   flags: NO_FLAGS,
@@ -31,9 +31,10 @@ const forget = adminCommand({
   arguments: '',
   summary: 'Remove permanently lost nodes from the quorum',
   description:
-    'The nodes that respond become the only members, so they can enroll agents again. Make ' +
-    'sure that the nodes absent in "piko status members" are not running: if they are only ' +
-    'partitioned, both sides will enroll agents and may assign the same name twice.',
+    'The nodes that respond become the only voting members, so they can enroll agents again. ' +
+      'Make sure that the nodes shown as absent by "piko status members" are not running: if ' +
+      'they are only partitioned, both sides will enroll agents and may assign the same name ' +
+      'twice.',
   examples: ['piko admin forget-members'],
   flags: NO_FLAGS,
   call: () => ({ operation: 'forget the absent members', method: 'POST', path: 'members/forget' }),

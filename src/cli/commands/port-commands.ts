@@ -34,9 +34,9 @@ const open = adminCommand({
   arguments: '<endpoint>',
   summary: 'Open a TCP port for an endpoint, for clients such as ssh',
   description:
-    'All nodes listen on a port from proxy.tcp_port_range, and the command prints its host ' +
-    'and number. Clients on this port send no token, so if the endpoint requires one, ' +
-    'specify who may connect with --networks or --public.',
+    'All nodes listen on a port from proxy.tcp_port_range, and the command prints the host ' +
+      'and port number. Clients on this port send no token, so if the endpoint requires one, ' +
+      'specify who may connect with --networks or --public.',
   examples: ['piko admin port open pump-17--ssh --for 1h --networks 203.0.113.0/24'],
   flags: section({
     for: text({

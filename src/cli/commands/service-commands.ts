@@ -101,7 +101,7 @@ const remove = adminCommand({
   word: 'service delete',
   arguments: '<endpoint>',
   summary: 'Delete a network service',
-  description: 'Its open connections are closed.',
+  description: "The service's open connections are closed.",
   examples: ['piko admin service delete acme-db'],
   flags: section({ tenant }),
   call: ({ positionals: [id = ''], flags }) => ({

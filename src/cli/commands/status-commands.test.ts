@@ -144,7 +144,7 @@ const ENTRIES = [
 ]
 
 /** What `piko server status` of Piko v0.9.0 (Go) prints. */
-test("gossip nodes matches the Go Piko's output, including the expiry", async () => {
+test('"gossip nodes" prints the same output as Go Piko, including the expiry', async () => {
   const { url } = await adminPort({ '/status/gossip/nodes': [GOSSIP_N2, GOSSIP_N1] })
   expect((await piko('status gossip nodes', url)).stdout).toBe(
     `nodes:
@@ -175,7 +175,7 @@ test("gossip nodes matches the Go Piko's output, including the expiry", async ()
   )
 })
 
-test("gossip node matches the Go Piko's output", async () => {
+test('"gossip node" prints the same output as Go Piko', async () => {
   const { url } = await adminPort({
     '/status/gossip/nodes/n1': { ...GOSSIP_N1, Entries: ENTRIES },
   })
@@ -211,7 +211,7 @@ entries:
   )
 })
 
-test('gossip nodes: older nodes report neither expiry nor internal entries', async () => {
+test('"gossip nodes" shows no expiry or internal entries for nodes on an older release', async () => {
   const { expiry: _expiry, ...about } = GOSSIP_N1
   const entry = { key: 'proxy_addr', value: '192.0.2.1:8000', version: 1, deleted: false }
   const { url } = await adminPort({
@@ -245,14 +245,14 @@ test.each([
     { wiki: 1, 'Wiki.1': 1, no: 1, 'a:b': 1, '123': 1, '10:20': 1, '~': 1, '2020-01-02': 1 },
     '"10:20": 1\n"123": 1\n"2020-01-02": 1\nWiki.1: 1\na:b: 1\n"no": 1\nwiki: 1\n"~": 1\n',
   ],
-])('upstream endpoints prints %j as the Go Piko does', async (endpoints, printed) => {
+])('"upstream endpoints" prints %j the same way as Go Piko', async (endpoints, printed) => {
   const { url } = await adminPort({ '/status/upstream/endpoints': endpoints })
   expect((await piko('status upstream endpoints', url)).stdout).toBe(printed)
   const { stdout } = await piko('status upstream endpoints --output json', url)
   expect(JSON.parse(stdout)).toEqual(endpoints)
 })
 
-test('upstream endpoints shows upstream counts for endpoints with unusual names', async () => {
+test('"upstream endpoints" shows upstream counts for endpoints with unusual names', async () => {
   const { url } = await adminPort({
     '/status/upstream/endpoints': '{"shop":2,"__proto__":1}',
   })
@@ -261,7 +261,7 @@ test('upstream endpoints shows upstream counts for endpoints with unusual names'
   expect(stdout).toBe('{\n  "__proto__": 1,\n  "shop": 2\n}\n')
 })
 
-test('cluster node prints an empty map for a node without endpoints', async () => {
+test('"cluster node" prints an empty map for a node without endpoints', async () => {
   const { url } = await adminPort({
     '/status/cluster/nodes/n1': { ...node('n1', 'active', 0), endpoints: null },
   })
@@ -289,14 +289,14 @@ test.each(['status proxy endpoints', 'server status proxy endpoints'])(
   },
 )
 
-test('proxy endpoints --verbose prints all details of each upstream', async () => {
+test('"proxy endpoints --verbose" prints all details of each upstream', async () => {
   const upstreams = { wiki: [{ remote_addr: '172.18.0.8:40002' }] }
   const { url } = await adminPort({ '/status/upstream/endpoints?verbose': upstreams })
   const { stdout } = await piko('status proxy endpoints --verbose --output json', url)
   expect(JSON.parse(stdout)).toEqual({ endpoints: upstreams })
 })
 
-test('proxy endpoints prints an empty map for a node without upstreams', async () => {
+test('"proxy endpoints" prints an empty map for a node without upstreams', async () => {
   const { url } = await adminPort({ '/status/upstream/endpoints?verbose': {} })
   expect((await piko('status proxy endpoints', url)).stdout).toBe('endpoints: {}\n')
 })
@@ -310,12 +310,12 @@ test.each([
     code: 1,
     stdout: '',
     stderr:
-      `piko: failed to get ${what}: request: this node does not report the addresses of ` +
-      'upstreams; piko status upstream endpoints shows their number\n',
+      `piko: failed to get ${what}: request: this node does not report upstream ` +
+      'addresses; run piko status upstream endpoints to see upstream counts\n',
   })
 })
 
-test("upstream endpoints --verbose shows each upstream's share of the requests", async () => {
+test('"upstream endpoints --verbose" shows each upstream\'s share of the requests', async () => {
   const { url } = await adminPort({
     '/status/upstream/endpoints?verbose': {
       shop: [{ remote_addr: '192.0.2.7:50000', affinity: 'mcp', share: 0.125 }],
@@ -349,13 +349,13 @@ test.each([
   ['status gossip nodes', 'failed to get gossip nodes: request: bad status: 404'],
   [
     'status cluster node n9',
-    'failed to get cluster node: request: bad status: 404 (no node "n9" is known)',
+    'failed to get cluster node: request: bad status: 404 (unknown node "n9")',
   ],
   [
     'status cluster nodes --forward n9',
-    'failed to get cluster nodes: request: bad status: 404 (no node "n9" to forward to)',
+    'failed to get cluster nodes: request: bad status: 404 (cannot forward to unknown node "n9")',
   ],
-])("%s fails with the server's response", async (line, message) => {
+])("%s fails and shows the server's error response", async (line, message) => {
   const { url } = await adminPort({})
   expect(await piko(line, url)).toEqual({ code: 1, stdout: '', stderr: `piko: ${message}\n` })
 })
@@ -385,8 +385,8 @@ test('status: a refused connection produces a helpful error', async () => {
   const { code, stderr } = await piko('status cluster nodes', url)
   expect(code).toBe(1)
   expect(stderr).toBe(
-    `piko: failed to get cluster nodes: request: nothing listens at ${url}; ` +
-      'check that the node runs, and that --server.url names its admin port\n',
+    `piko: failed to get cluster nodes: request: connection refused at ${url}; ` +
+      'check that the node is running and that --server.url points to its admin port\n',
   )
 })
 

@@ -93,7 +93,7 @@ const clusterNode = statusCommand({
     const node = await fetchStatus(config, {
       operation: 'cluster node',
       path: `cluster/nodes/${encodeURIComponent(id)}`,
-      notFound: `no node ${JSON.stringify(id)} is known`,
+      notFound: `unknown node ${JSON.stringify(id)}`,
     })
     return clusterNodeDocument(node as ClusterNodeDetail)
   },
@@ -124,7 +124,7 @@ const gossipNode = statusCommand({
     const node = await fetchStatus(config, {
       operation: 'gossip node',
       path: `gossip/nodes/${encodeURIComponent(id)}`,
-      notFound: `no node ${JSON.stringify(id)} is known`,
+      notFound: `unknown node ${JSON.stringify(id)}`,
     })
     return gossipNodeDocument(node as GossipNodeDetail)
   },
@@ -173,8 +173,8 @@ async function fetchUpstreams(config: StatusConfig, operation: string): Promise<
   const status = await fetchStatus(config, { operation, path: 'upstream/endpoints?verbose' })
   const upstreams = status as EndpointUpstreams
   if (Object.values(upstreams).every(Array.isArray)) return upstreams
-  const hint = 'piko status upstream endpoints shows their number'
-  throw new StatusError(operation, `this node does not report the addresses of upstreams; ${hint}`)
+  const hint = 'run piko status upstream endpoints to see upstream counts'
+  throw new StatusError(operation, `this node does not report upstream addresses; ${hint}`)
 }
 
 export const COMMANDS: readonly Command[] = [

@@ -44,7 +44,7 @@ const testClusterCommand = defineCommand({
         try {
           await cluster.reload(source.load().config)
         } catch (error) {
-          printLine(`not reloaded: ${describeError(error)}`)
+          printLine(`reload failed: ${describeError(error)}`)
         }
       }
       if (canReload) process.on('SIGHUP', () => void queue.run(reload))
@@ -70,7 +70,7 @@ function formatSummary(nodeCount: number, addresses: BalancedAddresses): string 
     return `  ${name.padEnd(10)}http://${formatHostPort(address)}`
   })
   const nodes = nodeCount === 1 ? 'A cluster of one node' : `A cluster of ${nodeCount} nodes`
-  return ['', `${nodes} behind one balancer:`, ...rows, '', 'Ctrl-C stops the cluster.', ''].join(
+  return ['', `${nodes} behind one load balancer:`, ...rows, '', 'Ctrl-C stops the cluster.', ''].join(
     '\n',
   )
 }

@@ -51,7 +51,7 @@ test.each([
   ['ES256', 'jwks', (text: string) => parseJwks(text).keys],
   ['EdDSA', 'jwks', (text: string) => parseJwks(text).keys],
 ])(
-  'a node verifies tokens from an %s key using its public key (%s)',
+  'a token signed with a generated %s key is verified by a node that has the public key (%s)',
   async (algorithm, output, read) => {
     const file = folder()
     const made = await piko(
@@ -106,7 +106,7 @@ test('an HMAC secret both signs and verifies, and an unrestricted token allows a
   expect(JSON.parse(other.stdout)).toMatchObject({ signature: 'invalid', claims: { aud: 'admin' } })
 })
 
-test('a key file is never overwritten, and usage errors are explained', async () => {
+test('an existing key file is never overwritten, and usage errors are explained', async () => {
   const file = folder()
   const stderr = async (...argv: string[]) => (await piko(...argv)).stderr
   await piko('key', 'generate', file('k'))
@@ -116,14 +116,14 @@ test('a key file is never overwritten, and usage errors are explained', async ()
   )
   expect(readFileSync(file('k'), 'utf8')).toBe(before)
   expect(await stderr('key', 'generate', file('e'), '--algorithm=EdDSA')).toContain('--output jwks')
-  expect(await stderr('token', 'create')).toContain('a key is missing: give --key-file')
+  expect(await stderr('token', 'create')).toContain('a signing key is required: set --key-file')
   const { stdout } = await piko('key', 'generate', file('other'))
-  expect(await stderr('token', 'create', '--key', stdout)).toContain('it is a public key')
+  expect(await stderr('token', 'create', '--key', stdout)).toContain('the key is a public key')
   expect(await stderr('token', 'inspect', 'nothing')).toContain('neither a token nor the path')
-  expect(await stderr('token', 'inspect', 'a.b.c')).toBe('piko: this is not a token (JWT)\n')
+  expect(await stderr('token', 'inspect', 'a.b.c')).toBe('piko: the input is not a token (JWT)\n')
 })
 
-test('token inspect reports an expired token and a malformed one', async () => {
+test('"token inspect" reports expired and malformed tokens', async () => {
   const part = (value: object) => Buffer.from(JSON.stringify(value)).toString('base64url')
   const inspect = async (claims: object) => {
     const token = `${part({ alg: 'HS256' })}.${part(claims)}.AAAA`
@@ -142,7 +142,7 @@ test.each([
   ['--listen', ''],
   ['--connect', ''],
   ['--tenant', ''],
-])('token create rejects %s "%s", which would allow everything', async (flag, value) => {
+])('"token create" rejects %s "%s", which would grant unrestricted access', async (flag, value) => {
   const { code, stdout, stderr } = await piko(
     'token',
     'create',

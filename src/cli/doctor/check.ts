@@ -5,7 +5,7 @@ import { describeError } from '../../std/errors.ts'
 export interface Check {
   /** The one-word name of the check, e.g. `dns` or `token`. */
   readonly check: string
-  /** A check is skipped if an earlier check that it depends on failed. */
+  /** The outcome. A check is `skipped` if an earlier check that it depends on failed. */
   readonly status: 'ok' | 'warning' | 'error' | 'skipped'
   readonly detail: string
   /** The suggested fix for a failure. */
@@ -74,7 +74,7 @@ function formatSummary(checks: readonly Check[]): string {
   const count = (expected: Check['status']) =>
     checks.filter(({ status }) => status === expected).length
   const [errors, warnings] = [count('error'), count('warning')]
-  if (errors + warnings === 0) return 'No problem was found.'
+  if (errors + warnings === 0) return 'No problems found.'
   return `Errors: ${errors}, warnings: ${warnings}.`
 }
 

@@ -5,12 +5,12 @@ import { fetchStatus } from '../status/admin-client.ts'
 import type { ClusterNodeStatus } from '../status/status-documents.ts'
 import { CheckError, CheckList, type Check } from './check.ts'
 
-/** A node's report on itself, and its view of the cluster. */
+/** One node's response to the doctor: its diagnostic report and its view of the other nodes. */
 export interface NodeResponse {
   readonly id: string
-  /** The status of each node that this node knows, by id. */
+  /** The status of each cluster node as seen by this node, by node id. */
   readonly sees: ReadonlyMap<string, string>
-  /** Undefined if the node is too old to provide a report. */
+  /** The node's diagnostic report. Undefined if the node's version does not provide one. */
   readonly report: ReportWithClockOffset | undefined
 }
 
@@ -49,8 +49,8 @@ export async function queryCluster(
 }
 
 /**
- * Queries another node through the first one. An admin port bound to loopback, as `piko init`
- * configures it, is not an error: if the first node cannot reach it, it uses the gossip port
+ * Queries a peer through the node that the doctor connects to. If that fails and the peer's admin
+ * port is bound to loopback, as `piko init` configures it, the query goes over the gossip port
  * instead.
  */
 async function queryPeer(target: AdminConfig, id: string): Promise<NodeResponse> {
@@ -66,8 +66,8 @@ async function queryPeer(target: AdminConfig, id: string): Promise<NodeResponse>
 }
 
 /**
- * Queries a node whose admin port is bound to loopback. Returns undefined if it is not, or if
- * either node is older than 0.4.0.
+ * Queries a peer whose admin port is bound to loopback. Returns undefined if the port is not on
+ * loopback, or if either node is older than 0.4.0.
  */
 async function queryLoopbackPeer(
   entryNode: StatusTarget,
@@ -117,7 +117,7 @@ function withClockOffset(report: NodeReport, sentMs: number): ReportWithClockOff
  */
 function wrongNodeError(expectedId: string, actualId: string): CheckError {
   return new CheckError(
-    `the admin address of ${expectedId} leads to ${actualId}`,
+    `node ${actualId} responded at the admin address of ${expectedId}`,
     `set admin.advertise_addr on ${expectedId} to an address that the other nodes can reach`,
   )
 }

@@ -38,12 +38,14 @@ function findingsOf(...answers: readonly NodeResponse[]): string[] {
     .map(({ check, status, detail }) => `${status} ${check}: ${detail}`)
 }
 
-test('clusterChecks: reports a node that another node does not see', () => {
+test("clusterChecks: reports a node that is missing from another node's member list", () => {
   expect(findingsOf(node('n1', ['n2']), node('n2', ['n1']))).toEqual([])
   expect(
     findingsOf(node('n1', ['n2', 'n3']), node('n2', ['n1']), node('n3', ['n1', 'n2'])),
-  ).toEqual(['error nodes: n3 is not seen by n2'])
-  expect(findingsOf(node('n1', ['n2 unreachable']))).toEqual(['error nodes: n2 is not seen by n1'])
+  ).toEqual(['error nodes: n3 is not seen as active by n2'])
+  expect(findingsOf(node('n1', ['n2 unreachable']))).toEqual([
+    'error nodes: n2 is not seen as active by n1',
+  ])
 })
 
 test('clusterChecks: a node that has left is not reported as missing', () => {
@@ -55,7 +57,7 @@ test('clusterChecks: reports version mismatches, including nodes that report no 
   expect(findingsOf(node('n1', ['n2', 'n3']), node('n2', ['n1', 'n3']), older)).toEqual([
     'warning versions: n1, n2: runs 1.0.0',
     'warning versions: n3: runs an older version',
-    'skipped problems: n3: runs an older version, which does not report it',
+    'skipped problems: n3: runs an older version that does not support this check',
   ])
 })
 
@@ -63,19 +65,19 @@ test('clusterChecks: node clocks are compared with each other, not with the loca
   const pair = (aheadMs: number) =>
     findingsOf(node('n1', ['n2'], { aheadMs: 600_000 }), node('n2', ['n1'], { aheadMs }))
   expect(pair(630_000)).toEqual([])
-  expect(pair(720_000)).toEqual(['error clocks: the clock of n2 is 2m ahead of that of n1'])
+  expect(pair(720_000)).toEqual(['error clocks: the clock of n2 is 2m ahead of n1'])
 })
 
 test('clusterChecks: an identical finding on several nodes is listed once', () => {
   const report = { hmac_keys: [{ auth: 'proxy.auth', bytes: 31 }] }
   expect(findingsOf(node('n1', ['n2'], report), node('n2', ['n1'], report))).toEqual([
-    'error keys: n1, n2: the HMAC key of proxy.auth has 31 bytes: tokens can be forged',
+    'error keys: n1, n2: the HMAC key in proxy.auth has only 31 bytes, so tokens can be forged',
   ])
 })
 
 test('clusterChecks: the storage check does not pass for nodes that do not report storage', () => {
   expect(findingsOf(node('n1', [], { durable: undefined }))).toEqual([
-    'skipped storage: n1: runs an older version, which does not report it',
+    'skipped storage: n1: runs an older version that does not support this check',
   ])
 })
 

@@ -11,7 +11,7 @@ type Report = ReportWithClockOffset & { readonly id: string }
 
 const NOT_REPORTED: Finding = {
   status: 'skipped',
-  detail: 'runs an older version, which does not report it',
+  detail: 'runs an older version that does not support this check',
 }
 
 /** Maximum number of endpoints named in a finding. The rest are only counted. */
@@ -61,7 +61,7 @@ const CHECKS: readonly {
   },
   {
     check: 'rules',
-    ok: 'no rule is invalid, admits a trusted proxy or leaves tenants open',
+    ok: 'no access rule is invalid, allows a trusted proxy or leaves tenants unprotected',
     find: findRuleWarnings,
   },
   { check: 'networks', ok: 'no agent network is open to everyone', find: findOpenNetworks },
@@ -92,7 +92,7 @@ export function clusterChecks(responses: readonly NodeResponse[]): Check[] {
         {
           check,
           status: 'skipped',
-          detail: 'the nodes run an older version, which does not report it',
+          detail: 'the nodes run an older version that does not support this check',
         },
       ]
     }
@@ -103,8 +103,8 @@ export function clusterChecks(responses: readonly NodeResponse[]): Check[] {
 }
 
 /**
- * Returns the reported problems that belong to a check. A problem reported by several nodes is
- * dated from its earliest occurrence.
+ * Returns the node-reported problems that belong to a check. If several nodes report the same
+ * problem, the earliest start time is shown.
  */
 function findReportedProblems(reports: readonly Report[], check: string): readonly Finding[] {
   const all = reports.flatMap(({ problems = [] }) => problems)
@@ -143,7 +143,7 @@ function findUnseenNodes(responses: readonly NodeResponse[]): Finding[] {
     return [
       {
         status: 'error',
-        detail: `${id} is not seen by ${observers.map((node) => node.id).join(', ')}`,
+        detail: `${id} is not seen as active by ${observers.map((node) => node.id).join(', ')}`,
         advice:
           `check that ${id} is running, that its gossip port is reachable over UDP and TCP, ` +
           'and that all nodes have the same cluster.secret',
@@ -178,12 +178,15 @@ function findClockSkew(reports: readonly Report[]): Finding[] {
     {
       status: 'error',
       detail: `the clock of ${fastest.id} is ${difference} ahead of ${slowest.id}`,
-      advice: 'synchronise the clocks (NTP): token and certificate validity depends on them',
+      advice: 'synchronize the clocks (NTP): token and certificate validation depends on accurate time',
     },
   ]
 }
 
-/** Returns the nodes' own warnings about unprotected ports. Their text includes the fix. */
+/**
+ * Returns the warnings that nodes report about unprotected ports. Each warning already includes the
+ * fix.
+ */
 function findOpenPorts(
   reports: readonly Report[],
   shouldInclude: (port: string) => boolean,
@@ -210,9 +213,10 @@ function findOpenNetworks(reports: readonly Report[]): readonly Finding[] {
       {
         status: 'warning',
         detail:
-          'anyone who reaches the proxy port can connect to the ' +
-          `targets of ${formatNameList(names)}`,
-        advice: 'add a rule to proxy.access: allow [token], or allow [] to use services only',
+          'anyone who can reach the proxy port can connect to hosts in these agent networks: ' +
+            `${formatNameList(names)}`,
+        advice: 'add a proxy.access rule with "allow: [token]", or with "allow: []" to permit only ' +
+          'network services',
       },
     ]
   })
@@ -240,7 +244,7 @@ function findShortKeys(reports: readonly Report[]): readonly Finding[] {
       .filter(({ bytes }) => bytes < HMAC_BYTES_MIN)
       .map(({ auth, bytes }) => ({
         status: 'error',
-        detail: `the HMAC key of ${auth} has ${bytes} bytes: tokens can be forged`,
+        detail: `the HMAC key in ${auth} has only ${bytes} bytes, so tokens can be forged`,
         advice: 'replace it (openssl rand -hex 32), and set min_key_bytes to 32',
       })),
   )

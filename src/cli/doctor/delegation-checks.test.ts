@@ -11,10 +11,15 @@ const CREATE = 'error create the record _acme-challenge.piko.test. NS ns.piko.te
 
 test.each([
   ['a node answers', 'ENODATA', { hostmaster: MAILBOX }, 'ok'],
-  ['the wildcard leads to a zone', 'ENODATA', { hostmaster: 'ops.piko.test' }, CREATE],
+  ['the wildcard resolves to another zone', 'ENODATA', { hostmaster: 'ops.piko.test' }, CREATE],
   ['the name does not exist', 'ENODATA', 'ENOTFOUND', CREATE],
-  ['no node is reached', 'ENODATA', 'ESERVFAIL', 'error let UDP and TCP reach the nodes'],
-  ['the host is an alias', ['lb.test'], { hostmaster: MAILBOX }, 'error name a host with an A'],
+  [
+    'no node is reachable',
+    'ENODATA',
+    'ESERVFAIL',
+    'error allow UDP and TCP traffic to reach the nodes',
+  ],
+  ['the host is a CNAME', ['lb.test'], { hostmaster: MAILBOX }, 'error use a host with an A'],
 ])('delegationChecks: %s', async (_, alias, soa, expected) => {
   const resolver = { resolveCname: lookup(alias), resolveSoa: lookup(soa) }
   const delegation = { domain: 'piko.test', name_server: 'ns.piko.test' }

@@ -7,13 +7,13 @@ type Delegation = NonNullable<CertificatesDocument['delegations']>[number]
 type Lookups = Pick<Resolver, 'resolveSoa' | 'resolveCname'>
 
 /**
- * The mailbox in the SOA record served by a node. It distinguishes a node from a DNS provider's
- * name server.
+ * The contact mailbox (RNAME) in the SOA record that Piko nodes serve. It distinguishes a node from
+ * a DNS provider's name server.
  */
 const NODE_SOA_MAILBOX = 'nobody.invalid'
 /**
- * Error codes for a name that has no SOA record. `EBADRESP` is a CNAME-only answer, which the
- * wildcard record produces for a name without an NS record.
+ * DNS error codes that mean a name has no SOA record. `EBADRESP` indicates a CNAME-only answer,
+ * which the wildcard record produces for a name that has no NS record.
  */
 const NO_ZONE_CODES: ReadonlySet<string | undefined> = new Set(['ENOTFOUND', 'ENODATA', 'EBADRESP'])
 
@@ -37,18 +37,20 @@ async function checkDelegation(delegation: Delegation, resolver: Lookups): Promi
   const [alias] = await resolver.resolveCname(host).catch(() => [])
   if (alias !== undefined) {
     return failed(
-      `${host} is a CNAME for ${alias}, and resolvers may not follow a CNAME from an NS record`,
+      `${host} is a CNAME for ${alias}, and resolvers are not required to follow a CNAME ` +
+        'from an NS record',
       'use a host with an A or AAAA record in the NS record and in acme.dns.name_server',
     )
   }
   try {
     const { hostmaster } = await resolver.resolveSoa(zone)
     if (hostmaster === NODE_SOA_MAILBOX)
-      return { check, status: 'ok', detail: `${zone} leads to a node` }
+      return { check, status: 'ok', detail: `${zone} is delegated to a node` }
   } catch (error) {
     if (!NO_ZONE_CODES.has(errorCode(error))) {
       return failed(
-        `${zone} gets no answer here: ${errorCode(error) ?? describeError(error)}`,
+        `the DNS lookup of ${zone} failed on this machine: ` +
+          `${errorCode(error) ?? describeError(error)}`,
         `allow UDP and TCP traffic to reach the nodes on port 53 of ${host}, including ` +
           'through any load balancer',
       )

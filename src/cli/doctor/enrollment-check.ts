@@ -19,10 +19,11 @@ export async function checkEnrollment(
   { stateDir, name, hasJoinKey }: EnrollmentTarget,
 ): Promise<{ readonly token: string; readonly detail: string }> {
   const enrollAdvice = hasJoinKey
-    ? 'start the agent and check its log for a rejected join key; the doctor does not use that key'
+    ? 'start the agent and check its log for a rejected join key; piko doctor does not test ' +
+      'the join key'
     : 'give the agent a join key (connect.join_key_file), and start it'
   if (!hasIdentityKey(stateDir)) {
-    const detail = `not enrolled: ${stateDir} has no private key that this user can see`
+    const detail = `not enrolled: ${stateDir} has no private key that is visible to this user`
     throw new CheckError(detail, enrollAdvice)
   }
   const connectOptions = { url, tls: () => tls, proxyUrl, connectTimeoutMs: timeoutMs }
@@ -49,8 +50,9 @@ export async function checkEnrollment(
       throw new CheckError('not enrolled: the cluster does not know this key pair', enrollAdvice)
     }
     throw new CheckError(
-      'not enrolled any more: the cluster has forgotten this key pair, or an operator cleared it',
-      'start the agent: if forgotten, it waits for approval; if cleared, it needs a join key',
+      'not enrolled any more: the cluster has lost this enrollment, or an operator cleared it',
+      'start the agent: it waits for approval if the enrollment was lost, and needs a join ' +
+        'key if it was cleared',
     )
   })
   return { token, detail: `enrolled as ${String(unverifiedClaims(token)['sub'])}` }

@@ -9,12 +9,15 @@ test('a wildcard host needs its own DNS record, and IP addresses need none', asy
     throw Object.assign(new Error('no such name'), { code: 'ENOTFOUND' })
   })
   expect(checks).toMatchObject([
-    { status: 'ok', detail: expect.stringContaining('192.168.1.5, which the Internet does not') },
-    { status: 'error', detail: '*.piko.example.com does not resolve here: ENOTFOUND' },
+    {
+      status: 'ok',
+      detail: expect.stringContaining('192.168.1.5, which is not reachable from the Internet'),
+    },
+    { status: 'error', detail: '*.piko.example.com does not resolve on this machine: ENOTFOUND' },
   ])
 })
 
-test('a failed order is only an error if the name has no valid certificate', () => {
+test('a failed ACME order is an error only if the hostname has no valid certificate', () => {
   const failing = { state: 'failing', source: 'endpoint', failures: 1, last_error: 'refused' }
   const certificates = [
     { ...failing, name: 'renewed', expires: '2999-01-01T00:00:00Z' },
@@ -36,7 +39,7 @@ test('a failed order is only an error if the name has no valid certificate', () 
   expect(checkOf({ last_error: 'could not validate' }).advice).toContain(
     '_acme-challenge.piko.test',
   )
-  expect(checkOf({ last_error: 'no answer from ca' }).advice).toContain('the nodes reach ca')
+  expect(checkOf({ last_error: 'no answer from ca' }).advice).toContain('the nodes can reach ca')
   expect(checkOf({ expires: '2999-01-01T00:00:00Z', revoked: 'today' }).status).toBe('error')
   expect(acmeChecks({ certificates: [] })).toEqual([])
   const unused = acmeChecks({ directory: 'https://ca.example', certificates: [] })

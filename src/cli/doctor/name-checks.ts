@@ -65,7 +65,7 @@ export async function dnsChecks(urls: readonly string[], resolve: Resolve): Prom
       return {
         check: 'dns',
         status: 'error',
-        detail: `${host} does not resolve here: ${errorCode(error) ?? describeError(error)}`,
+        detail: `${host} does not resolve on this machine: ${errorCode(error) ?? describeError(error)}`,
         advice: `create a DNS record for ${host} that points to the node or its load balancer`,
       }
     }
@@ -80,7 +80,7 @@ export function acmeChecks({ directory, certificates }: CertificatesDocument): C
   if (directory === undefined) return []
   if (certificates.length === 0) {
     const advice = 'list public hosts in proxy.public_url or proxy.hosts, and connect an agent'
-    return [{ check: 'acme', status: 'warning', detail: 'no name gets a certificate', advice }]
+    return [{ check: 'acme', status: 'warning', detail: 'no host names are configured for automatic certificates', advice }]
   }
   const findings = certificates.flatMap((certificate): Check[] => {
     const {
@@ -110,7 +110,7 @@ export function acmeChecks({ directory, certificates }: CertificatesDocument): C
       : `check that the nodes can reach ${directory}, and read the CA's error`
     const remedy =
       state === 'deferred'
-        ? 'set acme.dns, so that one wildcard serves all endpoints'
+        ? 'set acme.dns to use one wildcard certificate for all endpoints'
         : failureAdvice
     const advice = next === undefined ? remedy : `${remedy}; the next attempt is at ${next}`
     const subject = revoked === undefined ? name : `${name}, whose certificate is revoked`

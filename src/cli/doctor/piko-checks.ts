@@ -25,7 +25,8 @@ import { checkEnrollment, type EnrollmentTarget } from './enrollment-check.ts'
 import { checkTunnel, type PikoTarget } from './tunnel-check.ts'
 
 /**
- * Maximum tolerated clock skew. More than this invalidates tokens that are new or about to expire.
+ * Maximum tolerated clock skew. With more skew, tokens that are new or about to expire may be
+ * rejected.
  */
 export const SKEW_MAX_MS = 30_000
 /** A certificate that expires within this time fails the check, since renewal must have failed. */
@@ -94,11 +95,11 @@ async function checkEnrolled(
 async function resolve(host: string): Promise<string> {
   try {
     const addresses = await lookup(host, { all: true })
-    return `${host} is ${addresses.map(({ address }) => address).join(', ')}`
+    return `${host} resolves to ${addresses.map(({ address }) => address).join(', ')}`
   } catch {
     throw new CheckError(
-      `no address is known for ${host}`,
-      'check the host name in connect.url, and the DNS server of this machine',
+      `cannot resolve ${host}`,
+      "check the host name in connect.url and this machine's DNS settings",
     )
   }
 }
@@ -113,7 +114,7 @@ export async function checkTcpConnect(target: SocketAddress, timeoutMs: number):
       if (!(outcome instanceof Socket)) {
         return reject(
           new CheckError(
-            `${address} refuses the connection: ${outcome.message}`,
+            `cannot connect to ${address}: ${outcome.message}`,
             'start the program that should be listening there, or correct the address',
           ),
         )
@@ -124,7 +125,7 @@ export async function checkTcpConnect(target: SocketAddress, timeoutMs: number):
     const timer = setTimeout(() => {
       cancel()
       const advice = 'a firewall may be dropping packets, or the address is wrong'
-      reject(new CheckError(`${address} does not respond`, advice))
+      reject(new CheckError(`the connection to ${address} timed out`, advice))
     }, timeoutMs)
   })
   return `connected to ${address} in ${formatDuration(Math.round(performance.now() - startedMs))}`
@@ -154,7 +155,7 @@ async function probeListenerRoute(target: PikoTarget): Promise<IncomingMessage> 
     if (!signal.aborted) throw thrown
     throw new CheckError(
       `no response within ${formatDuration(timeoutMs)}`,
-      'the port accepts connections, but does not speak HTTP, or its program is hung',
+      'the port accepts connections, but the server is hung or does not speak HTTP',
     )
   }
 }
@@ -167,7 +168,7 @@ function describeConnection({ socket }: IncomingMessage): string {
   // Scale the threshold for short-lived certificates: a six-day one is renewed with two days left.
   const lifetimeMs = Date.parse(validTo) - Date.parse(validFrom)
   if (remainingMs > Math.min(EXPIRES_SOON_MS, lifetimeMs / 6)) return text
-  throw new CheckError(`${text}, which is soon`, "renew the port's certificate")
+  throw new CheckError(`${text}; it expires soon`, "renew the port's certificate")
 }
 
 function compareClocks({ headers }: IncomingMessage): string {
@@ -178,7 +179,7 @@ function compareClocks({ headers }: IncomingMessage): string {
   const difference = formatDuration(Math.round(skewMs / 1_000) * 1_000)
   throw new CheckError(
     `differs from the server's clock by ${difference}`,
-    'synchronise the clocks (NTP): token and certificate validity depends on them',
+    'synchronize the clocks (NTP): token and certificate validation depends on accurate time',
   )
 }
 
@@ -192,8 +193,8 @@ function checkPort(rejection: DialError, target: PikoTarget): string {
   if (status === 400 || status === 426) return 'a WebSocket port'
   throw new CheckError(
     `the response does not come from Piko: ${message}`,
-    'something in front of Piko is responding: check its routes, and that its responses ' +
-      `include ${NODE_HEADER}`,
+    'a proxy or load balancer in front of Piko is responding: check its routes, and that it ' +
+      `passes on the ${NODE_HEADER} response header`,
   )
 }
 
@@ -201,10 +202,10 @@ function checkToken(rejection: DialError, target: PikoTarget): string {
   const { status, message } = rejection
   if (status === 503) {
     const advice = "try again; if the error persists, see the node's log for the reason"
-    throw new CheckError(`the node cannot check it now: ${message}`, advice)
+    throw new CheckError(`the node cannot verify the token right now: ${message}`, advice)
   }
   if (status !== 401 && status !== 403) {
-    return target.token === '' ? 'none is required' : 'accepted for the endpoint'
+    return target.token === '' ? 'no token is required' : 'accepted for the endpoint'
   }
   throw new CheckError(message, getAdvice(new PikoError('unauthorized', message), target))
 }

@@ -33,13 +33,14 @@ export async function checkTarget(
         detail: `${endpointId} allows ${targetText}; connected to ${outcome}`,
       }
     }
-    const detail = `${endpointId} allows ${targetText}, which cannot be reached: ${outcome.message}`
+    const detail = `${endpointId} allows ${targetText}, but the target is unreachable: ${outcome.message}`
     const advice =
-      'check that it is running, and check DNS, routing and firewalls between it and this machine'
+      'check that the target is running, and check DNS, routing and firewalls between it and ' +
+        'this machine'
     return { check, status: 'error', detail, advice }
   }
-  const detail = `no entry of allow permits ${targetText}, or an address that it resolves to`
-  const advice = 'add it to allow; a loopback or link-local address needs its own entry'
+  const detail = `the allowlist permits neither ${targetText} nor any address that it resolves to`
+  const advice = 'add the target to the "allow" setting; a loopback or link-local address needs its own entry'
   return { check, status: 'error', detail, advice }
 }
 

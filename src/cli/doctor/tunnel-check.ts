@@ -28,8 +28,9 @@ const PING_COUNT = 250
 const PACKET_BYTES = PING_COUNT * HEADER_BYTES
 
 /**
- * Opens a tunnel and exchanges enough data to need full-size packets. Older nodes treat the probe
- * as a real listener, so any requests they send are declined and go to another upstream.
+ * Opens a test tunnel and exchanges enough data to fill MTU-sized packets. Older nodes treat the
+ * test tunnel as a real listener. Any requests they send through it are declined, and go to another
+ * upstream.
  */
 export async function checkTunnel(target: PikoTarget): Promise<string> {
   const { token, tenantId, tls, proxyUrl, timeoutMs } = target
@@ -56,12 +57,12 @@ export async function checkTunnel(target: PikoTarget): Promise<string> {
       throw new CheckError(`the node rejected the tunnel: ${error.message}`)
     }
     throw new CheckError(
-      `the port responds to HTTP, but no WebSocket opens: ${describeError(error)}`,
+      `the port responds to HTTP, but the WebSocket upgrade failed: ${describeError(error)}`,
       'configure the proxy or load balancer in front of Piko to pass WebSocket upgrades',
     )
   }
   await exchangePackets(new CountingTransport(transport), timeoutMs)
-  return `a WebSocket opened and carried ${PACKET_BYTES} bytes in each direction`
+  return `opened a WebSocket and transferred ${PACKET_BYTES} bytes in each direction`
 }
 
 async function exchangePackets(transport: CountingTransport, timeoutMs: number): Promise<void> {

@@ -22,7 +22,10 @@ export interface ServiceFiles {
   /** The files referenced by the configuration file. */
   readonly referencedFiles: readonly string[]
   readonly stateDir: string
-  /** False if systemd creates `stateDir`, or if the service has none. */
+  /**
+   * Whether `piko install` must create `stateDir` and give it to the service's user. False if
+   * systemd creates it, or if the service has no state directory.
+   */
   readonly ownsStateDir: boolean
 }
 
@@ -42,16 +45,19 @@ export interface FileAccess {
 }
 
 /**
- * Files from `piko init` that can sign tokens or administer the node. They are hidden from the
- * service.
+ * Files created by `piko init` that can sign tokens or administer the node. They are hidden from
+ * the service.
  */
 const OPERATOR_FILES = ['signing.pem', 'admin.pem', 'admin.token']
 /**
- * A directory that is empty or contains one of these files is a state_dir rather than an unrelated
- * directory.
+ * Matches the names of Piko's state files. A non-empty directory is only accepted as a state_dir if
+ * it contains one of them.
  */
 const STATE_FILE = /^(records\.(json|log)|members\.json|usage|agent\.key|owner\..+)$/
-/** Matches directories that are shared with much more than Piko. */
+/**
+ * Matches general-purpose directories, such as /etc or a home directory, that are not dedicated to
+ * Piko.
+ */
 const SHARED_DIRECTORIES = /^(\/[^/]*|\/home\/[^/]+|\/var\/(tmp|lib)|\/usr\/local(\/etc)?)$/
 
 /** Whether ProtectHome or PrivateTmp hides a path from the service. */
@@ -177,7 +183,7 @@ function planGroupAccess(
       const mode = isDirectory ? 'g=rxs' : (stat.mode & 0o100) === 0 ? 'g=r' : 'g=rx'
       steps.push(command('chgrp', '-h', user, path), command('chmod', mode, path))
     } else if (stat.gid !== serviceGid) {
-      notes.push(`${path} keeps its permissions: make sure that the user ${user} can read it`)
+      notes.push(`the permissions of ${path} were not changed: make sure that user ${user} can read it`)
     }
   }
   return { steps, notes }
@@ -212,8 +218,8 @@ function checkStateDir(state: string, config: string | undefined, machine: Machi
 function escapeUnitPath(path: string): string {
   if (!/[\p{Cc}:"\\]/u.test(path)) return path.replaceAll('%', '%%')
   throw new UsageError(
-    `a unit cannot refer to ${JSON.stringify(path)}; use a path without control characters, ` +
-      'colons, double quotes or backslashes',
+    `a systemd unit cannot refer to ${JSON.stringify(path)}; use a path without control ` +
+      'characters, colons, double quotes or backslashes',
   )
 }
 

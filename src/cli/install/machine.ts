@@ -3,13 +3,15 @@ import { basename, dirname, join } from 'node:path'
 
 /** Read-only access to a machine's file system, for planning an installation. */
 export interface Machine {
-  /** Follows symlinks. Returns undefined if the file does not exist. */
+  /**
+   * Returns a file's mode and owner, following symlinks, or undefined if the file does not exist.
+   */
   stat(path: string): Readonly<Record<'mode' | 'uid' | 'gid', number>> | undefined
   /** Resolves symlinks to give an absolute path. The trailing components need not exist. */
   realPath(path: string): string
   /** Lists a directory. Returns an empty list if it does not exist. */
   list(directory: string): readonly string[]
-  /** Returns undefined if the file cannot be read. */
+  /** Returns a file's content, or undefined if it cannot be read. */
   read(path: string): Buffer | undefined
 }
 

@@ -22,8 +22,8 @@ import type { Service, ServiceNames } from './service-plan.ts'
 import { agentNames, defaultStateDir, SERVER_NAMES } from './service-plan.ts'
 
 /**
- * An invocation of `piko install`. `installFlags` are its own flags, which are not passed to the
- * service.
+ * An invocation of `piko install`. `installFlags` are the flags of the install command itself,
+ * which are not passed to the service.
  */
 export interface InstallInvocation {
   readonly argv: readonly string[]
@@ -76,8 +76,8 @@ export function readServer(call: InstallInvocation): Service {
 }
 
 /**
- * Like `readServer`, for an agent. The service is named by `--name`, or else after its endpoint or
- * configuration file.
+ * Builds the service definition for an agent. The service name is `--name`, or else the name of the
+ * endpoint or configuration file. Throws a ConfigError or UsageError if the settings are invalid.
  */
 export function readAgent(call: InstallInvocation): Service {
   const roots = [...AGENT_ROOTS.values(), call.installFlags, configFlags]
@@ -86,7 +86,7 @@ export function readAgent(call: InstallInvocation): Service {
   const root = AGENT_ROOTS.get(kind)
   const file = flags.get('config.path')?.at(-1)?.text
   if (root === undefined || (kind === 'start' && file === undefined)) {
-    throw new UsageError('give http, tcp, tls or network with an endpoint, or --config.path')
+    throw new UsageError('specify http, tcp, tls or network followed by an endpoint, or use --config.path')
   }
   checkAgentArguments(kind, rest)
   const [endpoint] = rest
@@ -103,7 +103,8 @@ export function readAgent(call: InstallInvocation): Service {
   const storedName = String(call.machine.read(join(stateDirectory, 'agent.name')) ?? '').trim()
   if (enrolls && storedName !== '' && ![storedName, ''].includes(connect.name)) {
     throw new UsageError(
-      `${names.unit} is the agent ${storedName}; use a different --name for another agent`,
+      `${names.unit} is already enrolled as agent ${storedName}; use a different --name for ` +
+        'another agent',
     )
   }
   // By default, a join key allows the endpoints <name> and <name>--*.

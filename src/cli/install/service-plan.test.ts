@@ -54,13 +54,13 @@ function planOf(dir: string, files = {}, changes: Partial<Service> = {}, node = 
   return { text: formatSteps(steps), changed: [...new Set(changed)], notes }
 }
 
-describe('the install plan for a node', () => {
+describe('systemd install plan for a server node', () => {
   test.each([
     [`${ROOT}/piko`, [`BindReadOnlyPaths="-${ROOT}/piko"`]],
     [`${HOME}/100%`, [`BindReadOnlyPaths="-${HOME}/100%%"`]],
     ['/srv/closed/piko', ['TemporaryFileSystem="/srv/closed:ro"', '"-/srv/closed/piko"']],
     ['/etc/piko', ['BindPaths="/etc/piko/state"', 'TimeoutStopSec=130s']],
-  ])('in %s, access is only granted to files that the settings reference', (dir, lines) => {
+  ])('with the config in %s, the service gets access only to the files that the settings reference', (dir, lines) => {
     const { text, changed, notes } = planOf(dir, { '/srv/closed': 0o700 })
     expect(changed).toEqual(['', '/server.yaml', '/public.pem', '/state'].map((end) => dir + end))
     for (const line of lines) expect(text).toContain(line)
@@ -70,14 +70,14 @@ describe('the install plan for a node', () => {
     expect(notes).toEqual([])
   })
 
-  test('a home directory itself is neither made accessible nor mounted', () => {
+  test('a home directory is never made accessible to the service or mounted as a whole', () => {
     const { text, changed, notes } = planOf('/root')
     expect(changed).toEqual([`${ROOT}/server.yaml`, `${ROOT}/public.pem`, `${ROOT}/state`])
     expect(text).not.toContain('"-/root"')
-    expect(notes[0]).toContain(`${ROOT}/server.yaml is mounted alone`)
+    expect(notes[0]).toContain(`${ROOT}/server.yaml is mounted as a single file`)
   })
 
-  test('files elsewhere, and files of another group, keep their permissions', () => {
+  test('files outside the config directory, or owned by another group, keep their permissions', () => {
     const files = { '/etc/ssl/key': 0o600, '/etc/piko/tls.key': [0o640, 77] }
     const { changed, notes } = planOf('/etc/piko', files, { referencedFiles: Object.keys(files) })
     expect(changed).toEqual(['/etc/piko', '/etc/piko/server.yaml', '/etc/piko/state'])
@@ -90,7 +90,7 @@ describe('the install plan for a node', () => {
     expect(text).not.toContain('before-install')
   })
 
-  test('an upgrade lets systemd do the restart', () => {
+  test('an upgrade restarts the service through systemd', () => {
     const owned = { '/etc/passwd': 'piko-server:x:0:0', '/etc/piko/state': 0o700 }
     const { text } = planOf('/etc/piko', { [UNIT]: INSTALL_MARKER, ...owned })
     expect(text).not.toMatch(/systemctl stop|chown/)
@@ -100,14 +100,14 @@ describe('the install plan for a node', () => {
   test.each([
     ['connect.token-file', '', '--connect.token-file'],
     ['environment', 'PIKO_JOIN_KEY="a"\nHTTPS_PROXY="b"\n', 'HTTPS_PROXY'],
-  ])('a reinstall does not drop the private copy %s', (name, content, lost) => {
+  ])('a reinstall fails instead of dropping the secrets previously installed in %s', (name, content, lost) => {
     const files = { [UNIT]: INSTALL_MARKER, [`/etc/piko-server.d/${name}`]: content }
-    expect(() => planOf('/etc/piko', files)).toThrow(`was installed with ${lost}; give`)
+    expect(() => planOf('/etc/piko', files)).toThrow(`was installed with ${lost}; pass`)
     const again = { copies: new Map([[name, '']]), variables: new Map([[lost, 'c']]) }
     expect(planOf('/etc/piko', files, again).text).toContain('restart')
   })
 
-  test('a hand-written unit is backed up, and its state is not abandoned', () => {
+  test('a hand-written systemd unit is backed up, and the install fails unless its state directory is kept', () => {
     const files = { [UNIT]: '--state-dir ${STATE_DIRECTORY}', '/var/lib/piko/records.json': '' }
     expect(() => planOf('/etc/piko', files)).toThrow('set state_dir to /var/lib/piko')
     const { text } = planOf('/etc/piko', files, { stateDir: '/var/lib/piko' })
@@ -118,12 +118,12 @@ describe('the install plan for a node', () => {
     '%s is rejected as the state directory',
     (stateDir) => {
       const files = { '/var/lib/dpkg': 0o755, '/etc/piko/records.json': '' }
-      expect(() => planOf('/etc/piko', files, { stateDir })).toThrow('a folder of its own')
+      expect(() => planOf('/etc/piko', files, { stateDir })).toThrow('a dedicated directory')
     },
   )
 
-  test('a path cannot inject a line into the unit', () => {
-    expect(() => planOf(`${ROOT}/a\nUser=root`)).toThrow('a unit cannot refer to')
+  test('a file path cannot inject a line into the systemd unit', () => {
+    expect(() => planOf(`${ROOT}/a\nUser=root`)).toThrow('a systemd unit cannot refer to')
   })
 
   test.each([
@@ -133,10 +133,12 @@ describe('the install plan for a node', () => {
     expect(planOf('/etc/piko', {}, {}, node).text).toContain(step)
   })
 
-  test('uninstall only removes units that piko install wrote, and keeps the state', () => {
+  test('uninstall removes only the systemd units that "piko install" wrote, and keeps the state directory', () => {
     const { steps } = uninstallPlan(SERVER_NAMES, machineOf({ [UNIT]: INSTALL_MARKER }))
     expect(formatSteps(steps)).toContain(`rm -rf ${UNIT} /etc/piko-server.d\n`)
-    expect(() => uninstallPlan(SERVER_NAMES, machineOf({ [UNIT]: '' }))).toThrow('has not made')
+    expect(() => uninstallPlan(SERVER_NAMES, machineOf({ [UNIT]: '' }))).toThrow(
+      'was not installed by piko install',
+    )
   })
 })
 
@@ -166,29 +168,29 @@ describe.skipIf(process.platform === 'win32')('piko install --dry-run', () => {
     [[...HTTP], { PIKO_TOKEN: 's3cret' }, 'EnvironmentFile='],
     [[...HTTP], { PIKO_JOIN_KEY: 's3cret' }, '--state-dir=/var/lib/piko-agent-planned--ssh'],
     [[...HTTP], { https_proxy: 'http://me:s3cret@proxy' }, 'EnvironmentFile='],
-    [[...HTTP, '--connect.proxy-url', 'http://me:s3cret@proxy'], {}, 'a unit would show'],
-    [[...HTTP, '--request-headers.set', 'Authorization: s3cret'], {}, 'a unit would show'],
+    [[...HTTP, '--connect.proxy-url', 'http://me:s3cret@proxy'], {}, 'the unit file would expose'],
+    [[...HTTP, '--request-headers.set', 'Authorization: s3cret'], {}, 'the unit file would expose'],
     [[...HTTP, '--join-key-file', file('key', 's3cret')], {}, '--connect.name=planned '],
     [[...HTTP, `--request-headers.set-from-file=A: ${file('a', 's3cret')}`], {}, 'file=A:/etc/'],
     [['agent', '--labels', 'a=%n $b "c"', 'tcp', 'a', '1'], {}, String.raw`=a=%%n $$b \"c\""`],
     [['agent', 'network', 'a', '--allow', '10.0.0.0/8:80'], {}, 'agent network a --allow='],
     [['agent', '--config.path', config, '--config.expand-env'], { PORT: '1' }, '@planned.service'],
     [['server', '--cluster.secret', 's3cret'.repeat(8)], {}, '--cluster.secret-file=/etc/'],
-  ])('%j with %j prints no secrets', async (argv, env, expected) => {
+  ])('a dry run of %j with the environment %j prints no secrets', async (argv, env, expected) => {
     const { text } = await dryRun(argv, env)
     expect(text).toContain(expected)
     expect(text).not.toContain('s3cret')
   })
 
   test.each([
-    [['agent'], 'or --config.path'],
+    [['agent'], 'or use --config.path'],
     [['agent', 'tcp', 'a'], '<addr> is missing'],
-    [['agent', 'http', 'a', 'no address'], 'is not an address'],
-    [['agent', 'http', '../a', '1'], 'give --name'],
-    [[...HTTP, '--join-key-file', join(folder, 'missing')], 'has no join key'],
-    [[...HTTP, '--connect.tls.root-cas', '/dev/null'], 'not an ordinary file'],
+    [['agent', 'http', 'a', 'no address'], 'is not a valid address'],
+    [['agent', 'http', '../a', '1'], 'set --name'],
+    [[...HTTP, '--join-key-file', join(folder, 'missing')], 'has no readable join key'],
+    [[...HTTP, '--connect.tls.root-cas', '/dev/null'], 'not a readable regular file'],
     [['server', '--config.path', file('wrong.yaml', 'prox: 1')], 'unknown key "prox"'],
-  ])('%j is rejected before anything changes', async (argv, text) => {
+  ])('the arguments %j are rejected before any change is made', async (argv, text) => {
     expect(await dryRun(argv)).toEqual({ code: 2, text: expect.stringContaining(text) })
   })
 

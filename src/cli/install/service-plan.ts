@@ -34,7 +34,7 @@ export function agentNames(name: string): ServiceNames {
   if (!/^\w[\w.-]{0,63}$/.test(name)) {
     const rule = 'up to 64 letters, digits, dots, - and _'
     throw new UsageError(
-      `${JSON.stringify(name)} is not a valid service name; give --name with ${rule}`,
+      `${JSON.stringify(name)} is not a valid service name; set --name to ${rule}`,
     )
   }
   const id = `piko-agent-${name}`
@@ -65,7 +65,7 @@ export interface Service {
   readonly configFile: string | undefined
   /** The files referenced by the configuration file. */
   readonly referencedFiles: readonly string[]
-  /** Empty for an agent that does not enroll. */
+  /** The state directory. Empty for an agent that does not use enrollment. */
   readonly stateDir: string
   readonly gracePeriodMs: number
 }
@@ -115,8 +115,8 @@ export function installPlan(
   return {
     steps: [
       ...programSteps(program, machine),
-      // Stop the service first. It could swap files during the chown, and its dynamic user would
-      // prevent the permanent user from being created.
+      // Stop the service first. A running service could swap files during the chown, and its
+      // systemd dynamic user would prevent the permanent user from being created.
       ...(mayRun && (!isManaged || changesOwners) ? [command('systemctl', 'stop', unit)] : []),
       command('systemd-sysusers', '--inline', `u ${user} - "${names.description}"`),
       ...privateFileSteps(service),
@@ -145,8 +145,8 @@ function checkNothingLost({ names, copies, variables }: Service, machine: Machin
     .map((name) => (name.includes('-') ? `--${name}` : name))
   if (lost.length === 0) return
   throw new UsageError(
-    `${unit} was installed with ${[...new Set(lost)].join(', ')}; pass that again (sudo -E ` +
-      `preserves variables), or run "piko uninstall ${program}" first`,
+    `${unit} was installed with ${[...new Set(lost)].join(', ')}; pass the same flags and ` +
+      `variables again (sudo -E preserves variables), or run "piko uninstall ${program}" first`,
   )
 }
 
@@ -166,8 +166,8 @@ function checkPreviousStateDir(
   )
     return
   throw new UsageError(
-    `${names.unit} keeps its state in ${previousStateDir}, and not in ` +
-      `${stateDir}; set state_dir to ${previousStateDir}`,
+    `${names.unit} keeps its state in ${previousStateDir}, but state_dir is ${stateDir}; set ` +
+      `state_dir to ${previousStateDir}`,
   )
 }
 

@@ -5,7 +5,10 @@ import { shellQuote } from '../../std/shell-quote.ts'
 import { READY_STATUS } from '../notify-systemd.ts'
 import type { Step } from './machine.ts'
 
-/** How long to wait for a tunnel. An agent that has none by then needs the operator's attention. */
+/**
+ * How long to wait for a newly started agent to open a tunnel before reporting that it needs
+ * attention.
+ */
 const CONNECT_TIMEOUT_MS = 20_000
 const POLL_MS = 200
 const LOG_LINES = 20
@@ -20,7 +23,7 @@ export function checkSystemd(): void {
         'Windows',
     )
   }
-  if (process.getuid?.() !== 0) throw new Error('only root can change services; use sudo')
+  if (process.getuid?.() !== 0) throw new Error('managing services requires root; use sudo')
 }
 
 /** Formats the steps as shell commands, omitting secrets. */
@@ -57,8 +60,9 @@ export function getUnitState(unit: string): Readonly<Record<string, string | und
 }
 
 /**
- * Waits for the outcome of the unit's next start after `previousInvocationId`. systemd's own
- * timeouts bound the stop and the start.
+ * Waits until the unit has restarted, and returns whether it became ready, exited or is still not
+ * connected. A restart is detected by a change from `previousInvocationId`. Stopping and starting
+ * are limited only by systemd's own timeouts.
  */
 export async function waitForStart(
   unit: string,

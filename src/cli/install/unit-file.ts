@@ -3,7 +3,8 @@ type Lines = readonly string[]
 
 export const PROGRAM_PATH = '/usr/local/bin/piko'
 /**
- * Holds the Node binary that `piko install` ran with. The program's shebang finds it through PATH.
+ * The directory for the Node binary that `piko install` was run with. The program's shebang finds
+ * that binary through PATH.
  */
 export const NODE_DIR = '/usr/local/lib/piko'
 

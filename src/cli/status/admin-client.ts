@@ -11,27 +11,32 @@ import type { AdminConfig, StatusTarget } from './settings.ts'
 
 const TIMEOUT_MS = 15_000
 
-/** An admin request was rejected or got no response. The message names the setting to check. */
+/**
+ * Thrown when an admin request is rejected or gets no response. The message names the setting to
+ * check.
+ */
 class AdminError extends CodedError<'request'> {
   override readonly name = 'AdminError'
 }
 
-/** A status page could not be fetched. */
+/** Thrown when a `/status/` resource cannot be fetched. */
 export class StatusError extends AdminError {
   constructor(operation: string, reason: string, options?: ErrorOptions) {
     super('request', `failed to get ${operation}: request: ${reason}`, options)
   }
 }
 
-/** A request for one status page. */
+/** A request for one `/status/` resource on the admin port. */
 export interface StatusRequest {
-  /** The page's name in error messages, e.g. `cluster nodes`. */
+  /** The resource's name in error messages, e.g. `cluster nodes`. */
   readonly operation: string
   /** The path relative to `/status/`, already percent-encoded. */
   readonly path: string
   /** The message to show for a 404. */
   readonly notFound?: string
-  /** If true, a 404 yields undefined instead of an error, because older nodes lack the page. */
+  /**
+   * If true, a 404 yields undefined instead of an error. Used for resources that older nodes lack.
+   */
   readonly isOptional?: boolean
 }
 
@@ -65,7 +70,7 @@ export interface ApiCall {
   readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
   /** The path relative to `/api/v1/`, already percent-encoded. */
   readonly path: string
-  /** Parameters with empty values are omitted. */
+  /** Query parameters. Those with empty values are omitted. */
   readonly query?: Readonly<Record<string, string | undefined>>
   readonly body?: Readonly<Record<string, unknown>>
 }
@@ -82,8 +87,8 @@ export async function callApi(config: AdminConfig, call: ApiCall): Promise<unkno
   if (response.status === 200 && parsed !== undefined) return parsed
   const reason = explainRefusal(response, config)
   if (reason !== '') throw createError(reason)
-  const hint = 'it is an older node, or not an admin port'
-  throw createError(`${config.server.url} has no API (status ${response.status}): ${hint}`)
+  const hint = 'either the node runs an older version, or this is not an admin port'
+  throw createError(`${config.server.url} has no admin API (status ${response.status}): ${hint}`)
 }
 
 /**
@@ -131,11 +136,11 @@ export function explainFailure(url: string, error: Error, hasCertificate: boolea
   switch (failureCode(error)) {
     case 'ECONNREFUSED':
       return (
-        `nothing listens at ${url}; ` +
-        'check that the node runs, and that --server.url names its admin port'
+        `connection refused at ${url}; check that the node is running and that --server.url ` +
+          'points to its admin port'
       )
     case 'ENOTFOUND':
-      return `the host of ${url} is unknown; check --server.url`
+      return `cannot resolve the host in ${url}; check --server.url`
     default:
       return `${url}: ${describeError(error)}`
   }
@@ -177,11 +182,11 @@ function explainStatus(
 function explainRefusal({ status, text }: AdminResponse, { token }: AdminConfig): string {
   const reason = parseErrorMessage(text)
   const needsToken = status === 401 && !token.isSet
-  const hint = needsToken ? 'set PIKO_ADMIN_TOKEN, or give a token with --token-file' : ''
+  const hint = needsToken ? 'set PIKO_ADMIN_TOKEN, or pass a token with --token-file' : ''
   return [reason, hint].filter((part) => part !== '').join('; ')
 }
 
-/** Anything longer is not a Piko error message. */
+/** Maximum length of a server error message to show. A longer one cannot have come from Piko. */
 const ERROR_CHARACTERS_MAX = 1_000
 
 /** Extracts the `error` property of a JSON error response. Returns '' if there is none. */
@@ -192,7 +197,7 @@ function parseErrorMessage(text: string): string {
 
 function explain404({ forward }: StatusTarget, { notFound }: StatusRequest): string {
   const reasons = [
-    ...(forward === '' ? [] : [`no node ${JSON.stringify(forward)} to forward to`]),
+    ...(forward === '' ? [] : [`cannot forward to unknown node ${JSON.stringify(forward)}`]),
     ...(notFound === undefined ? [] : [notFound]),
   ]
   return reasons.length === 0 ? '' : ` (${reasons.join(', or ')})`

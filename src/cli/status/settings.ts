@@ -40,7 +40,7 @@ export const statusConfig = section({
   ...adminPort,
   forward: text({
     ifEmpty: 'harmless',
-    help: 'Id of another node, to which the queried node forwards the request.',
+    help: 'Forward the request to the node with this id.',
   }),
   output,
 })
@@ -62,7 +62,7 @@ export const nodeFilter = section({
 /** The flags of `upstream endpoints` and `proxy endpoints`. */
 export const endpointDetail = section({
   verbose: flag({
-    help: "Show each upstream's address, affinity and share of the requests.",
+    help: "Show each upstream's address, affinity and fraction of requests.",
   }),
 })
 

@@ -25,7 +25,9 @@ export interface GossipNodeStatus {
   readonly version: number
   readonly left: boolean
   readonly unreachable: boolean
-  /** Not reported by older nodes. */
+  /**
+   * When the node's gossip state expires, as an RFC 3339 timestamp. Not reported by older nodes.
+   */
   readonly expiry?: string
 }
 
@@ -47,7 +49,7 @@ export type EndpointUpstreams = Readonly<Record<string, readonly UpstreamStatus[
 
 interface UpstreamStatus {
   readonly remote_addr: string
-  /** Not reported by older nodes, and neither is `share`. */
+  /** The upstream's affinity. Older nodes report neither this nor `share`. */
   readonly affinity?: string
   /** The upstream's fraction of the requests, from 0 to 1. */
   readonly share?: number

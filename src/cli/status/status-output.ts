@@ -52,7 +52,8 @@ export function renderStatus(document: StatusDocument, format: OutputFormat): st
       const options = { ...YAML_OPTIONS, customTags: [TIMESTAMP_TAG] }
       const text = stringify(document.value, options)
       if (escapeControls(text) === text) return text + end
-      // Escape sequences are only interpreted inside double quotes.
+      // The output contains control characters, which must be escaped. YAML only supports escape
+      // sequences inside double quotes.
       const quoted = stringify(document.value, { ...options, defaultStringType: 'QUOTE_DOUBLE' })
       return quoted + end
     }
@@ -66,8 +67,8 @@ export function renderStatus(document: StatusDocument, format: OutputFormat): st
 }
 
 /**
- * Renders the response to a write. The table has one row and omits the missing nodes, which are
- * reported as warnings.
+ * Renders the response to a mutating API call. As a table, it is a single row without
+ * `missing_nodes`, which is reported as warnings instead.
  */
 export function renderResult(result: object, format: OutputFormat): string {
   const properties = Object.entries(result).filter(([name]) => name !== 'missing_nodes')
@@ -80,7 +81,10 @@ function mapToObjectReplacer(_key: string, value: unknown): unknown {
   return value instanceof Map ? Object.fromEntries(value) : value
 }
 
-/** The response to a write. Only writes of shared records have these properties. */
+/**
+ * The response to a mutating API call. These properties are only present if the call changed a
+ * replicated record.
+ */
 interface WriteResult {
   readonly durable?: boolean
   readonly missing_nodes?: readonly MissingNode[] | undefined
@@ -101,6 +105,6 @@ export function* writeWarnings({
     )
   }
   for (const { id, error } of missing) {
-    yield `piko: warning: node ${id} does not enforce this change yet: ${error}\n`
+    yield `piko: warning: node ${id} has not applied this change yet: ${error}\n`
   }
 }

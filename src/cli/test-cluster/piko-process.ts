@@ -11,16 +11,19 @@ const ERROR_PREFIX = 'piko: '
 /** How long a process may take to shut down before it is killed. */
 const STOP_TIMEOUT_MS = 8_000
 
-/** A `piko` process exited unexpectedly. The message is its fatal error, if it printed one. */
+/**
+ * Describes the unexpected exit of a `piko` process. The message is the fatal error that the
+ * process printed, if any.
+ */
 export class PikoEndedError extends Error {
-  override readonly name = 'PikoEndedError'
+  override readonly name = 'PikoExitError'
 }
 
 /**
  * A child process running `piko`. Its state is inferred from its log:
  *
  *     starting ──log line──▶ running ──stop (SIGTERM)──▶ exited
- *         └────────────── exits unexpectedly ──────────────┘  PikoEndedError
+ *         └────────────── exits unexpectedly ──────────────┘  PikoExitError
  */
 export class PikoProcess {
   readonly name: string
@@ -90,7 +93,7 @@ export class PikoProcess {
 
   private handleLine(text: string): void {
     const line = parseLogLine(text)
-    // A fatal error becomes the message of the error that `ended` resolves with.
+    // Save the fatal error message, to report it when the process exits.
     if (line.text.startsWith(ERROR_PREFIX)) this.fatalError = line.text.slice(ERROR_PREFIX.length)
     else this.lines.emit('line', line)
   }
@@ -100,6 +103,6 @@ export class PikoProcess {
     const [code, signal] = (await once(this.child, 'close')) as [number | null, string | null]
     process.off('exit', this.kill)
     const exitReason = signal === null ? `exit code ${code}` : signal
-    return new PikoEndedError(this.fatalError ?? `${this.name} ended unexpectedly (${exitReason})`)
+    return new PikoEndedError(this.fatalError ?? `${this.name} exited unexpectedly (${exitReason})`)
   }
 }

@@ -66,7 +66,7 @@ test('TcpBalancer: if a target refuses the connection, the next target receives 
 test.each([
   ['without targets', async () => []],
   ['when all targets refuse', async () => [await deadPort(), await deadPort()]],
-])('%s the connection is reset', async (_when, targets) => {
+])('TcpBalancer: resets the client connection %s', async (_when, targets) => {
   const socket = dial(await balancing(await targets()))
   const [error] = (await once(socket, 'error')) as [NodeJS.ErrnoException]
   expect(error.code).toBe('ECONNRESET')

@@ -17,7 +17,7 @@ export type BalancedAddresses = Readonly<Record<PortName, HostPort>>
 /** Nodes only listen on loopback. */
 const HOST = '127.0.0.1'
 
-/** The cluster cannot start or continue. */
+/** Thrown when the test cluster cannot start or keep running. */
 export class TestClusterError extends CodedError<'ended'> {
   override readonly name = 'TestClusterError'
 }
@@ -95,7 +95,7 @@ export class TestCluster {
    */
   async reload(config: TestClusterConfig): Promise<void> {
     this.config = config
-    // Forget nodes that were killed, so that they are replaced.
+    // Remove nodes that were killed from the list, so that they are replaced.
     this.nodes = this.nodes.filter(({ addresses }) => addresses !== undefined)
     const surplus = this.nodes.slice(0, Math.max(0, this.nodes.length - config.nodes))
     const seed = this.nodes.find(({ gossip, isStopping }) => gossip !== undefined && !isStopping)
@@ -125,7 +125,10 @@ export class TestCluster {
     return bound as BalancedAddresses
   }
 
-  /** Resolves when the node is ready; `complete` resolves when it knows `peerCount` other nodes. */
+  /**
+   * Starts a node and resolves when it is ready. The returned `complete` promise resolves once the
+   * node has seen `peerCount` other nodes join.
+   */
   private async startNode(
     peerCount: number,
     join?: string,
@@ -143,7 +146,7 @@ export class TestCluster {
     const complete =
       peerCount === 0 ? undefined : nodeProcess.waitForMessage('node joined', peerCount)
     void nodeProcess.ended.then((exitError) => this.handleExit(node, exitError))
-    // `start` awaits this later. Until then, prevent an unhandled rejection.
+    // `start` awaits this promise later. Until then, prevent an unhandled rejection.
     complete?.catch(() => {})
     const { fields } = await nodeProcess.waitForMessage('node started')
     node.gossip = `${HOST}:${String(fields['gossip-port'])}`
@@ -157,7 +160,7 @@ export class TestCluster {
   }
 
   private spawn(id: string, join: string | undefined): PikoProcess {
-    if (this.stopping) throw new TestClusterError('ended', 'the cluster is being stopped')
+    if (this.stopping) throw new TestClusterError('ended', 'the cluster is shutting down')
     const anyPort = [...PORTS, 'cluster.gossip'].map((name) => `--${name}.bind-addr=${HOST}:0`)
     // Advertise the load balancers, since that is what users connect to.
     const publicUrls = this.balancers
@@ -176,7 +179,8 @@ export class TestCluster {
       `--grace-period=${grace}`,
       `--log.level=${log.level}`,
       ...log.subsystems.map((name) => `--log.subsystems=${name}`),
-      // No delay is needed, because this load balancer learns immediately that a node is leaving.
+      // Disable the shutdown delay, because the test load balancer learns immediately that a node
+      // is draining.
       '--shutdown.delay=0',
     ])
   }
@@ -205,7 +209,7 @@ export class TestCluster {
     if (this.stopping || node.isStopping || !wasReady) return
     const remainingCount = this.getReadyAddresses('proxy').length
     this.printLine(`${exitError.message}; ${remainingCount} of ${this.nodes.length} nodes remain`)
-    if (remainingCount === 0) this.fail(new TestClusterError('ended', 'no node is left'))
+    if (remainingCount === 0) this.fail(new TestClusterError('ended', 'all nodes have exited'))
   }
 }
 

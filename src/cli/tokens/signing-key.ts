@@ -21,7 +21,7 @@ export interface SigningKey {
 
 export type Algorithm = 'ES256' | 'ES384' | 'ES512' | 'RS256' | 'EdDSA' | 'HS256'
 
-/** Matches the hash size of HS256 (RFC 7518 §3.2). */
+/** The size of a generated HMAC secret. It matches the hash size of HS256 (RFC 7518 §3.2). */
 const SECRET_BYTES = 32
 const RSA_BITS = 3_072
 
@@ -52,7 +52,7 @@ export async function readSigningKey(text: string): Promise<SigningKey> {
   const blocks = parsePemBlocks(text)
   const block = blocks.find(({ label }) => label.endsWith('PRIVATE KEY'))
   if (block === undefined && isPublicKey(text)) {
-    throw new Error('it is a public key; tokens are signed with the private key')
+    throw new Error('the key is a public key, but tokens must be signed with the private key')
   }
   const key = blocks.length > 0 ? privateKey(block) : createSecretKey(text, 'utf8')
   const [algorithm] = getKeyAlgorithms(key)
@@ -87,10 +87,10 @@ async function keyId(key: KeyObject): Promise<string> {
 }
 
 function privateKey(block: PemBlock | undefined): KeyObject {
-  if (block?.isEncrypted === true) throw new Error('it has a passphrase; remove that first')
+  if (block?.isEncrypted === true) throw new Error('the private key is encrypted; remove its passphrase first')
   try {
     return createPrivateKey(block?.pem ?? '')
   } catch {
-    throw new Error('it is not a private key in PEM')
+    throw new Error('the key is not a PEM private key')
   }
 }

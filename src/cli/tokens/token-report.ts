@@ -45,7 +45,7 @@ function decode(token: string) {
     return { header: decodeProtectedHeader(token), claims: decodeJwt(token) }
   } catch {
     // Discard the library's message, which could quote the possibly secret input.
-    throw new Error('this is not a token (JWT)')
+    throw new Error('the input is not a token (JWT)')
   }
 }
 
@@ -85,5 +85,5 @@ async function parseKeys(text: string): Promise<readonly KeyObject[]> {
 
 function formatTime(seconds: number): string {
   const time = new Date(seconds * 1_000)
-  return Number.isNaN(time.getTime()) ? `${seconds} is no time` : time.toISOString()
+  return Number.isNaN(time.getTime()) ? `${seconds} (not a valid time)` : time.toISOString()
 }

@@ -106,7 +106,7 @@ tenants: []
 `)
 })
 
-test('secrets are masked', () => {
+test('secrets are masked in the serialized configuration', () => {
   const vault = section({ token: secret({ help }), other: secret({ help }) })
   const config = { token: new SecretText('hunter2'), other: new SecretText('') }
   expect(resolvedYaml(vault, config)).toBe('token: "***"\nother: ""\n')

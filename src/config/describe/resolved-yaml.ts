@@ -21,15 +21,18 @@ function serializeSection(section: Section, config: unknown): object {
   )
 }
 
-/** Whether the value is empty in a way that a file would be rejected for, so it must be omitted. */
+/**
+ * Whether the value is empty although the setting does not allow that. It must be omitted, or the
+ * output could not be loaded again.
+ */
 function isForbiddenEmpty(setting: Setting, value: unknown): boolean {
   if (setting.node === 'section' || setting.options.ifEmpty !== 'refused') return false
   return setting.node === 'field' ? setting.isEmpty(value) : (value as unknown[]).length === 0
 }
 
 /**
- * Whether the value was read from a file (`orFile`). It is then omitted, because only one of the
- * two settings may be set.
+ * Whether the value was read from its `_file` setting. The value is then omitted from the output,
+ * because a setting and its `_file` variant cannot both be set.
  */
 function isReadFromFile(section: Section, values: Readonly<Record<string, unknown>>, key: string) {
   return Object.entries(section.fields).some(

@@ -17,7 +17,10 @@ export interface SettingRow {
   readonly value: unknown
   readonly source: ValueSource
   readonly reloads: boolean
-  /** Whether the most recently loaded configuration has a different value that needs a restart. */
+  /**
+   * Whether the setting has changed since startup, but the new value only takes effect after a
+   * restart.
+   */
   readonly needsRestart: boolean
 }
 

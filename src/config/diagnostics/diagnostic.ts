@@ -6,7 +6,7 @@ export interface SourceLocation {
   readonly line: number
   readonly column: number
   readonly width: number
-  /** The line with its secrets masked. */
+  /** The text of the source line, with secrets masked. */
   readonly sourceLine: string
 }
 
@@ -21,11 +21,11 @@ export interface ConfigDiagnostic extends Partial<SourceLocation> {
   readonly found?: string
   /** The allowed values. */
   readonly allowed?: string
-  /** The closest valid name. */
+  /** The closest valid name, for a "did you mean" hint. */
   readonly suggestion?: string
 }
 
-/** The configuration is invalid. `problems` lists every error. */
+/** Thrown when the configuration is invalid. `problems` lists every error. */
 export class ConfigError extends CodedError<'config'> {
   override readonly name = 'ConfigError'
   readonly problems: readonly ConfigDiagnostic[]

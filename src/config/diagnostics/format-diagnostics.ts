@@ -43,7 +43,7 @@ function formatSourceExcerpt({
   width = 1,
 }: ConfigDiagnostic): string[] {
   if (sourceLine === undefined || sourceLine.trim() === '') return []
-  // A masked line may end before the error column.
+  // Masking a secret can shorten the line, so it may end before the error column.
   const isLong = column > CONTEXT_COLUMNS && sourceLine.length >= column
   const from = isLong ? column - CONTEXT_COLUMNS : 0
   const part = sourceLine.slice(from, from + COLUMNS - 10)

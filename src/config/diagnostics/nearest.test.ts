@@ -15,6 +15,6 @@ test.each([
   ['x', undefined],
   ['', undefined],
   ['z'.repeat(10_000), undefined],
-])('the suggestion for %s is %s', (written, meant) => {
+])('the "did you mean" suggestion for %s is %s', (written, meant) => {
   expect(nearest(written, known)).toBe(meant)
 })

@@ -1,7 +1,7 @@
 import type { SourceLocation } from './diagnostic.ts'
 import { MASK, maskUrls } from '../../std/mask-url.ts'
 
-/** Offsets into the text of a file. */
+/** A range in a file's text, as start and end offsets. */
 export interface Range {
   readonly start: number
   readonly end: number
@@ -59,7 +59,7 @@ export class SourceFile {
     return this.secretKey.test(KEY.test(line) ? line.slice(0, offset) : this.keyLine(index))
   }
 
-  /** Returns the last key before the character at `start`. */
+  /** Returns the last YAML key that precedes the offset `start`. */
   keyBefore(start: number): string | undefined {
     const { index, offset } = this.position(start)
     const before = (this.lines[index] ?? '').slice(Math.max(0, offset - 200), offset)
@@ -89,7 +89,7 @@ export class SourceFile {
     return this.secretKey.test(this.keyLine(index)) ? MASK : maskUrls(line)
   }
 
-  /** Returns the line containing the key that line `index` belongs to. */
+  /** Returns the nearest line at or above line `index` that contains a YAML key. */
   private keyLine(index: number): string {
     return this.lines[this.keyLines[index] ?? -1] ?? ''
   }

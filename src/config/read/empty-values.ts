@@ -8,7 +8,10 @@ import type { Blank, YamlNode } from './yaml-tree.ts'
 /** Reports settings that are present but empty, according to their `ifEmpty` policy. */
 export class EmptyValueChecker {
   private readonly diagnostics: Diagnostics
-  /** Accept all empty values. Used for settings that were already accepted and stored. */
+  /**
+   * If true, all empty values are accepted. Used for settings that were validated and stored
+   * earlier.
+   */
   private readonly isLenient: boolean
 
   constructor(diagnostics: Diagnostics, isLenient: boolean) {
@@ -35,18 +38,19 @@ export class EmptyValueChecker {
     const ifEmpty = this.getPolicy(setting, settingPath)
     if (ifEmpty === 'harmless') return false
     const effect = ifEmpty === 'deliberate' ? ' to run without it' : ''
-    const hint = isRequired(setting) ? '' : `, or leave the flag out${effect}`
+    const hint = isRequired(setting) ? '' : `, or omit the flag${effect}`
     const empty = flags.filter(({ text }) => EMPTY_LIST_PATTERN.test(text))
     for (const { rawName } of empty) {
-      const message = `${rawName} is empty; give a value${hint}`
+      const message = `${rawName} is empty; provide a value${hint}`
       this.diagnostics.report(settingPath.path, message, { flag: rawName })
     }
     return empty.length > 0
   }
 
   /**
-   * Reports an accidentally empty value in the file: a template leaves a blank when a variable is
-   * unset, and YAML swallows text starting with `&` or `#`. Returns true if the value was rejected.
+   * Reports a value in the file that is probably empty by accident, and returns true if it was
+   * rejected. This happens when a template variable is unset, or when YAML reads text starting with
+   * `&` or `#` as an anchor or comment.
    */
   rejectEmptyNode(setting: Setting, settingPath: SettingPath): boolean {
     const form = settingPath.node && classifyEmpty(settingPath.node, setting)
@@ -77,8 +81,8 @@ export class EmptyValueChecker {
 const EMPTY_LIST_PATTERN = /^[\s,]*$/
 
 /**
- * Classifies an empty node. `stated` means that the file explicitly sets an empty value. Returns
- * undefined if the node is not empty.
+ * Classifies why a YAML value is empty. `stated` means an explicit empty value, such as `""` or
+ * `[]`. Returns undefined if the value is not empty.
  */
 function classifyEmpty(node: YamlNode, setting: Setting): Blank | 'stated' | undefined {
   if (node.kind === 'list') return node.items.length === 0 ? 'stated' : undefined

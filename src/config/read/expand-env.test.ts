@@ -41,19 +41,19 @@ test.each([
 })
 
 test.each([
-  ['${HOST', 'has a ${ without a name or an end'],
-  ['${}', 'has a ${ without a name or an end'],
-  ['${1ST}', 'has a ${ without a name or an end'],
-  ['${A B}', 'has a ${ without a name or an end'],
-  ['${MISSING:-${HOST}', 'has a ${ without a name or an end'],
-  ['${MISSING:?set it}', 'needs the variable MISSING, which is empty or not set: set it'],
-  ['${EMPTY:?}', 'needs the variable EMPTY, which is empty or not set'],
-  ['${EMPTY:-${UNSET:?}}', 'needs the variable UNSET, which is empty or not set'],
-  ['${HOST:+other}', 'has ${HOST:+…}, which is not supported'],
-  ['${HOST:=other}', 'has ${HOST:=…}, which is not supported'],
-  ['${MISSING:${HOST}}', 'has a variable in the default of MISSING, which needs ${MISSING:-…}'],
+  ['${HOST', 'has a ${ with no valid variable name or no closing brace'],
+  ['${}', 'has a ${ with no valid variable name or no closing brace'],
+  ['${1ST}', 'has a ${ with no valid variable name or no closing brace'],
+  ['${A B}', 'has a ${ with no valid variable name or no closing brace'],
+  ['${MISSING:-${HOST}', 'has a ${ with no valid variable name or no closing brace'],
+  ['${MISSING:?set it}', 'requires the variable MISSING, which is empty or not set: set it'],
+  ['${EMPTY:?}', 'requires the variable EMPTY, which is empty or not set'],
+  ['${EMPTY:-${UNSET:?}}', 'requires the variable UNSET, which is empty or not set'],
+  ['${HOST:+other}', 'uses ${HOST:+…}, which is not supported'],
+  ['${HOST:=other}', 'uses ${HOST:=…}, which is not supported'],
+  ['${MISSING:${HOST}}', 'has a variable in the default for MISSING, which requires ${MISSING:-…}'],
   ['${A:-'.repeat(10_000) + '}'.repeat(10_000), 'has more than 10 nested defaults'],
-])('malformed reference %# is rejected', (written, refused) => {
+])('a malformed variable reference is rejected (case %#)', (written, refused) => {
   expect(expandEnv(written, env)).toEqual({ refused })
 })
 

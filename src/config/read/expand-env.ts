@@ -6,7 +6,8 @@ export type Expansion = Expanded | { readonly refused: string }
 interface Expanded {
   readonly text: string
   /**
-   * The first variable that expanded to nothing or only whitespace, unless `${VAR:}` allows that.
+   * The name of the first variable that was unset, empty or only whitespace. Variables written as
+   * `${VAR:}` may be empty and do not count.
    */
   readonly missing?: string | undefined
 }
@@ -50,9 +51,8 @@ export function expandEnv(input: string, env: Environment, depth = 0): Expansion
 
 /**
  * Finds an unexpanded variable reference: the first `${VAR}` or `${VAR:default}`, or a whole value
- * like `$VAR`. In a secret this is an error, because the literal reference would become the secret,
- * known to anyone who can read the file. The result omits the default, which may itself be a
- * secret.
+ * like `$VAR`. The result omits the default, which may be a secret. A reference left in a secret is
+ * an error, because its literal text would become the secret.
  */
 export function findUnexpandedVariable(text: string): string | undefined {
   return /\$\{[A-Za-z_]\w*(?::[^}]*)?\}|^\$[A-Z_][A-Z\d_]*$/.exec(text)?.[0].replace(/:.+/s, ':…}')
@@ -60,17 +60,17 @@ export function findUnexpandedVariable(text: string): string | undefined {
 
 const DEPTH_MAX = 10
 const BRACED = /^([A-Za-z_]\w*)(?::([-?+=]?)([\s\S]*))?$/
-const MALFORMED = { refused: 'has a ${ without a name or an end' }
+const MALFORMED = { refused: 'has a ${ with no valid variable name or no closing brace' }
 
-/** `inner` is the text between `${` and `}`. */
+/** Expands one `${…}` reference. `inner` is the text between the braces. */
 function expandBraced(inner: string, env: Environment, depth: number): Expansion {
   const [, name, operator = '', word = ''] = BRACED.exec(inner) ?? []
   if (name === undefined) return MALFORMED
   if (operator === '+' || operator === '=') {
-    return { refused: `has \${${name}:${operator}…}, which is not supported` }
+    return { refused: `uses \${${name}:${operator}…}, which is not supported` }
   }
   if (operator === '' && word.includes('${')) {
-    return { refused: `has a variable in the default of ${name}, which needs \${${name}:-…}` }
+    return { refused: `has a variable in the default for ${name}, which requires \${${name}:-…}` }
   }
   const value = getVariable(name, env)
   if (value !== '' || operator === '') {
@@ -79,7 +79,7 @@ function expandBraced(inner: string, env: Environment, depth: number): Expansion
   }
   if (operator === '?') {
     const message = word === '' ? '' : `: ${word}`
-    return { refused: `needs the variable ${name}, which is empty or not set${message}` }
+    return { refused: `requires the variable ${name}, which is empty or not set${message}` }
   }
   const fallback = expandEnv(word, env, depth + 1)
   if ('refused' in fallback || fallback.text !== '') return fallback
@@ -102,7 +102,10 @@ function findClosingBrace(text: string, start: number): number | undefined {
   return undefined
 }
 
-/** Reads own properties only, so that `$constructor` counts as unset. */
+/**
+ * Returns an environment variable, or '' if it is unset. Ignores inherited properties, so that
+ * `$constructor` counts as unset.
+ */
 function getVariable(name: string, env: Environment): string {
   return Object.hasOwn(env, name) ? (env[name] ?? '') : ''
 }

@@ -21,8 +21,8 @@ interface FileContentOptions {
 }
 
 /**
- * Stands in for a skipped file's content, so that validation sees a value that is set and long
- * enough.
+ * Placeholder content for a file that was not read (`--skip-files`). It is long enough to pass
+ * minimum-length validation.
  */
 const SKIPPED_FILE_PLACEHOLDER = '?'.repeat(1_024)
 
@@ -80,8 +80,8 @@ function readContent(
     field.secret === true && 'text' in read ? findUnexpandedVariable(read.text) : undefined
   if (variable !== undefined) {
     const message =
-      `${getDisplayName(settingPath)} has ${variable}, but variables ` +
-      'in referenced files are not expanded'
+      `${getDisplayName(settingPath)} contains ${variable}, but variables in referenced ` +
+        'files are not expanded'
     diagnostics.report(settingPath.path, message, getOrigin(file, origins), { found: path })
     return undefined
   }

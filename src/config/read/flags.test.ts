@@ -26,7 +26,7 @@ function parsed(...argv: string[]) {
   return { texts, positionals, problems: problems.map(formatDiagnostic) }
 }
 
-test('a value can follow the flag or an equals sign', () => {
+test("a flag's value can be given as the next argument or after an equals sign", () => {
   expect(parsed('--proxy.bind-addr', ':1', '--proxy.timeout=5s')).toEqual({
     texts: { 'proxy.bind-addr': [':1'], 'proxy.timeout': ['5s'] },
     positionals: [],
@@ -53,19 +53,19 @@ test('a repeated flag keeps every value, in order', () => {
   expect(parsed('--join', 'a,b', '--join=c').texts).toEqual({ join: ['a,b', 'c'] })
 })
 
-test('a legacy alias sets the current flag', () => {
+test('a legacy flag alias sets the flag that replaced it', () => {
   expect(parsed('--proxy.wait=5s').texts).toEqual({ 'proxy.timeout': ['5s'] })
 })
 
-test('a legacy alias and the current flag with different values are rejected', () => {
+test('a flag and its legacy alias are rejected if their values differ', () => {
   const both = (wait: string) => parsed('--proxy.timeout=5s', `--proxy.wait=${wait}`)
   expect(both('5s').problems).toEqual([])
   expect(both('6s').problems).toEqual([
-    '--proxy.timeout and --proxy.wait are two names of one setting, with two values',
+    '--proxy.timeout and --proxy.wait are aliases for the same setting, but have different values',
   ])
 })
 
-test('the last occurrence of a flag wins', () => {
+test('repeating a single-value flag with a different value is not an error', () => {
   expect(parsed('--proxy.timeout=5s', '--proxy.timeout=6s').problems).toEqual([])
   expect(parsed('--proxy.verbose', '--no-proxy.verbose').problems).toEqual([])
 })
@@ -74,7 +74,7 @@ test.each([
   [['--proxy.timout', '5s'], 'unknown flag --proxy.timout', '--proxy.timeout'],
   [['--proxy.bind_addr=:1'], 'unknown flag --proxy.bind_addr', '--proxy.bind-addr'],
   [['--bind-addr', ':1'], 'unknown flag --bind-addr', '--proxy.bind-addr'],
-])('%j is unknown, and a similar flag is suggested', (argv, problem, suggestion) => {
+])('the unknown flag %j is reported with a suggestion for a similar flag', (argv, problem, suggestion) => {
   const { problems, positionals } = parsed(...argv)
   expect(problems).toEqual([`${problem}\n  did you mean ${suggestion}?`])
   // The value of an unknown flag is not a positional.
@@ -85,10 +85,10 @@ test.each([
   [['--nothing-like-it'], 'unknown flag --nothing-like-it'],
   [['-x'], 'unknown flag -x'],
   [['--__proto__=1'], 'unknown flag --__proto__'],
-  [['--proxy.timeout'], '--proxy.timeout needs a value'],
-  [['--proxy.timeout', '--proxy.verbose'], '--proxy.timeout needs a value'],
+  [['--proxy.timeout'], '--proxy.timeout requires a value'],
+  [['--proxy.timeout', '--proxy.verbose'], '--proxy.timeout requires a value'],
   [['--tenants=a'], '--tenants is not a flag: it can only be set in the configuration file'],
   [['--proxy.only=a'], '--proxy.only is not a flag: it can only be set in the configuration file'],
-])('%j is rejected', (argv, problem) => {
+])('the arguments %j are rejected', (argv, problem) => {
   expect(parsed(...argv).problems).toEqual([problem])
 })

@@ -78,7 +78,7 @@ class FlagParser {
     // In `--timeout --insecure`, treat the value as missing rather than as `--insecure`.
     const isValueMissing = value === undefined || (!inlineValue && /^--\w/.test(value))
     if (!isValueMissing) return this.add(leaf, rawName, value)
-    this.problems.push({ ...diagnosticLocation(leaf, rawName), text: `${rawName} needs a value` })
+    this.problems.push({ ...diagnosticLocation(leaf, rawName), text: `${rawName} requires a value` })
   }
 
   private handleUnknownFlag({ name, rawName, value, inlineValue, index }: OptionToken): void {
@@ -118,7 +118,7 @@ class FlagParser {
     )
     if (conflicting === undefined) return
     const problem =
-      `${conflicting.rawName} and ${rawName} are two names ` + 'of one setting, with two values'
+      `${conflicting.rawName} and ${rawName} are aliases for the same setting, ` + 'but have different values'
     this.problems.push({ ...diagnosticLocation(leaf, rawName), text: problem })
   }
 }

@@ -69,7 +69,7 @@ test('configuration types are inferred from the section definitions', () => {
   expectTypeOf<Config['tenants'][number]['token']>().toEqualTypeOf<SecretText>()
 })
 
-test('with no sources, every setting has its default', () => {
+test('without a config file or flags, every setting has its default value', () => {
   const { proxy, cluster, tenants } = loadConfig(root, {})
   expect(proxy).toMatchObject({
     bindAddr: { host: '', port: 8000 },
@@ -132,11 +132,11 @@ test('anchors, aliases and merge keys are supported', () => {
   ])
 })
 
-test('a legacy key is read like the current one', () => {
+test('a legacy config key is accepted as an alias for the current key', () => {
   expect(load('cluster: {id: a}').cluster.nodeId).toBe('a')
 })
 
-test('variables in values are expanded only if enabled', () => {
+test('environment variables in values are expanded only if expansion is enabled', () => {
   const yaml = [
     '# ${UNCLOSED is a comment',
     'cluster: {node_id: "$NAME", join: "$PEERS"}',
@@ -150,7 +150,7 @@ test('variables in values are expanded only if enabled', () => {
   expect(load('cluster: {node_id: $NAME}').cluster.nodeId).toBe('$NAME')
 })
 
-test('problems in flags and in the file are reported together, flags first', () => {
+test('errors in flags and in the config file are reported together, flags first', () => {
   const problems = diagnosticsOf(() =>
     load('proxy:\n  timeout: soon\n  colour: red\n', ['--proxy.count=x', '--oops', 'stray']),
   )
@@ -163,7 +163,7 @@ test('problems in flags and in the file are reported together, flags first', () 
   ])
 })
 
-test('a problem includes its location, path, actual value and allowed values', () => {
+test('a config error includes its location, setting path, actual value and allowed values', () => {
   const [problem] = diagnosticsOf(() => load('proxy:\n  level: loud\n'))
   expect(problem).toMatchObject({
     file: join(folder, 'piko.yaml'),
@@ -176,7 +176,7 @@ test('a problem includes its location, path, actual value and allowed values', (
   })
 })
 
-test('the error message is the first problem, worded as in the Go Piko', () => {
+test('the thrown error describes the first config problem, in the same wording as Go Piko', () => {
   expect(() => load('tenants:\n  - token: a\nproxy:\n  level: ""\n')).toThrow(
     'config: tenants[0]: missing id (and 1 more)',
   )

@@ -34,7 +34,7 @@ export const configFlags = section({
 })
 
 export interface ConfigSources {
-  /** Flags only. A positional argument is an error. */
+  /** The command-line arguments. They must all be flags; a positional argument is an error. */
   readonly argv?: readonly string[]
   /** Path of a YAML file. */
   readonly file?: string | undefined
@@ -144,7 +144,7 @@ export function loadCommand<Root extends Section, Flags extends Section>(
 }
 
 interface Resolution<Root extends Section> {
-  /** Valid only if there are no problems. */
+  /** The resolved configuration. Only valid if `problems` is empty. */
   readonly config: ConfigOf<Root>
   readonly problems: readonly ConfigDiagnostic[]
   readonly valueSources: ValueSources
@@ -169,7 +169,7 @@ function resolveSection<Root extends Section>(
   return { config, problems: [...problems, ...reported.sort(compareByPosition)], valueSources }
 }
 
-/** Orders problems with flags first, then by position in the file. */
+/** Sorts errors in flags first, followed by errors in the file in order of position. */
 function compareByPosition(left: ConfigDiagnostic, right: ConfigDiagnostic): number {
   return (left.line ?? 0) - (right.line ?? 0) || (left.column ?? 0) - (right.column ?? 0)
 }
@@ -196,7 +196,7 @@ function locateYamlProblem(problem: YamlDiagnostic, source: SourceFile): ConfigD
   const { range, quotesSource = false, isAboutValue = false } = problem
   if (range === undefined) return { file: source.path, path: '', text: problem.text }
   const isSecret = quotesSource && source.isSecretAt(range.start)
-  const message = isSecret ? "YAML misreads this secret; write it in 'single quotes'" : problem.text
+  const message = isSecret ? "this secret contains YAML special characters; write it in 'single quotes'" : problem.text
   const key = isSecret || isAboutValue ? source.keyBefore(range.start) : undefined
   const prefix = key === undefined ? '' : `${key}: `
   return { ...source.locate(range), path: '', text: prefix + message }

@@ -4,13 +4,13 @@ import { findUnusualSpaces } from './pasted-text.ts'
 import { type YamlNode, type YamlDiagnostic, YamlTree } from './yaml-tree.ts'
 
 /**
- * Deeper than any real configuration. The composer is recursive, so malicious nesting could
- * overflow the stack.
+ * Maximum YAML nesting depth, far above that of any real configuration. The YAML library is
+ * recursive, so deeper nesting could overflow the stack.
  */
 const DEPTH_MAX = 50
 
 export interface ParsedYaml {
-  /** Undefined if the text is too malformed to read any settings. */
+  /** The root node. Undefined if the text is too malformed to read any settings. */
   readonly root: YamlNode | undefined
   readonly problems: readonly YamlDiagnostic[]
 }
@@ -46,7 +46,7 @@ export function parseYaml(text: string): ParsedYaml {
   if (second !== undefined) {
     const start = second.range[0]
     const range = { start, end: start + 1 }
-    return failedParse({ text: 'the file holds more than one YAML document', range })
+    return failedParse({ text: 'the file contains more than one YAML document', range })
   }
   const { root, problems, complete } = new YamlTree(document)
   if (!complete) return { root: undefined, problems }
@@ -59,20 +59,20 @@ function failedParse(problem: YamlDiagnostic): ParsedYaml {
   return { root: undefined, problems: [problem] }
 }
 
-/** Rewrites the parser's messages so that they need no knowledge of YAML's grammar. */
+/** Plain-language replacements for the YAML parser's error messages. */
 const SYNTAX_MESSAGES: readonly (readonly [pattern: RegExp, text: string])[] = [
-  [/^Tabs are not allowed/, 'a tab is used as indentation; YAML takes spaces only'],
+  [/^Tabs are not allowed/, 'a tab is used as indentation, but YAML only allows spaces'],
   [/^Missing closing ['"]quote/, 'the closing quote is missing'],
   [/^Implicit keys need to be on a single line/, 'a colon is missing after the key'],
   [/^Implicit map keys need to be followed/, 'a colon and a space are missing after the key'],
-  [/^Nested mappings are not allowed/, 'a value with ": " in it must be written in quotes'],
-  [/^Plain value cannot start/, 'a value that starts with this character needs quotes'],
-  [/^All mapping items must start/, 'this key is indented differently from its neighbours'],
-  [/^All sequence items must start/, 'this item is indented differently from its neighbours'],
-  [/^A block sequence may not be/, 'this item is indented differently from its neighbours'],
+  [/^Nested mappings are not allowed/, 'a value that contains ": " must be written in quotes'],
+  [/^Plain value cannot start/, 'a value that starts with this character must be quoted'],
+  [/^All mapping items must start/, 'this key is indented differently from its siblings'],
+  [/^All sequence items must start/, 'this item is indented differently from its siblings'],
+  [/^A block sequence may not be/, 'this item is indented differently from its siblings'],
   [/^Flow (map|sequence) in block collection must/, 'the closing } or ] is missing'],
   [/^Alias cannot be an empty/, 'YAML reads * as an alias; write it in quotes: "*"'],
-  [/^Unexpected scalar at node end/, 'text follows the end of a quoted value'],
+  [/^Unexpected scalar at node end/, 'unexpected text after a quoted value'],
   [/^Expected flow (map|sequence) to end/, 'the closing } or ] is missing'],
 ]
 
@@ -112,7 +112,7 @@ function findUnusualSpace(text: string, tokens: readonly CST.Token[]): YamlDiagn
   for (const { offset, name } of findUnusualSpaces(text)) {
     if (isLiteral[offset] === 1) continue
     const range = { start: offset, end: offset + 1 }
-    return { text: `this is ${name}; replace it with a plain space`, range }
+    return { text: `found ${name}; replace it with a plain space`, range }
   }
   return undefined
 }
@@ -120,7 +120,7 @@ function findUnusualSpace(text: string, tokens: readonly CST.Token[]): YamlDiagn
 function findCodeFence(text: string): YamlDiagnostic | undefined {
   const start = /^\s*(?=```)/.exec(text)?.[0].length
   if (start === undefined) return undefined
-  return { text: 'the lines with ``` are Markdown; delete them', range: { start, end: start + 3 } }
+  return { text: 'the file contains Markdown code fences (```); delete those lines', range: { start, end: start + 3 } }
 }
 
 /**

@@ -3,7 +3,7 @@
 /** No-break, special-width and zero-width spaces. YAML treats them as ordinary characters. */
 const UNUSUAL_SPACE = String.raw`[\u00a0\u2000-\u200b\u202f\u205f\u2060\u3000]`
 
-/** Matches an unusual space in the indentation or around a key's colon. */
+/** Matches a non-ASCII space in a line's indentation or next to a key's colon. */
 const IN_STRUCTURE = new RegExp(String.raw`^[ -]*(?:[\w.-]+:?)?${UNUSUAL_SPACE}`, 'gm')
 const AT_EDGE = new RegExp(`^${UNUSUAL_SPACE}|${UNUSUAL_SPACE}(?:$|#)`)
 

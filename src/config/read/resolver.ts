@@ -37,7 +37,7 @@ export interface ResolverSources {
   /** Whether variables in the file's values are expanded. */
   readonly expandEnv?: boolean
   /**
-   * Whether the settings were already accepted and stored, in which case `ifEmpty` does not apply.
+   * Whether the settings were validated and stored earlier. If so, empty values are not rejected.
    */
   readonly isStored?: boolean
 }
@@ -283,8 +283,8 @@ function applyComputedDefaults(
 }
 
 /**
- * Returns the range to highlight for a setting missing from a list item. Uses its first key,
- * because values may be secrets.
+ * Returns the range to highlight when a list item lacks a required setting. This is the item's
+ * first key, because its values may be secrets.
  */
 function getItemRange(item: YamlNode): Range {
   return (item.kind === 'map' ? item.entries[0]?.key : undefined) ?? item

@@ -7,11 +7,15 @@ import type { YamlNode } from './yaml-tree.ts'
 export interface SettingPath {
   /** The YAML keys from the root. A list item is written `listeners[0]`. */
   readonly path: readonly string[]
-  /** The range of the nearest key in the file at or above this setting. */
+  /**
+   * The source range of this setting's YAML key or, if the file does not set it, of the closest
+   * parent key.
+   */
   readonly key?: Range | undefined
   readonly node?: YamlNode | undefined
   /**
-   * Whether the enclosing section has all of its `printedKeys`, i.e. looks like generated output.
+   * Whether the enclosing section looks like the output of `piko config check`, because it contains
+   * all of the section's `printedKeys`.
    */
   readonly isPrinted?: boolean
 }
@@ -41,7 +45,7 @@ export function reportWrongShape(
 ): void {
   const { node, path } = settingPath
   if (node === undefined) return
-  const shape = path.length === 0 ? 'made of keys and values' : expected.shape
+  const shape = path.length === 0 ? 'a map of keys and values' : expected.shape
   const origin = { range: node, hide: expected.secret ? 'value' : 'nothing' } as const
   const details = { found: SHAPES[node.kind], allowed: expected.allowed }
   diagnostics.report(path, `${getDisplayName(settingPath)} must be ${shape}`, origin, details)

@@ -19,7 +19,10 @@ import type { YamlNode, YamlText } from './yaml-tree.ts'
 /** An unparsed value and its origin. */
 interface RawValue {
   readonly text: string
-  /** Set if variables were not expanded: the `allowed` hint to show if the value contains one. */
+  /**
+   * The hint to show if the value contains an unexpanded variable. Only set if variable expansion
+   * was not applied to the value.
+   */
   readonly unexpandedHint?: string | undefined
   readonly origin: Origin
 }
@@ -33,7 +36,7 @@ interface ReaderOptions {
 /** Resolves one setting's value from flags, the file and the default. */
 export class ValueReader {
   private readonly diagnostics: Diagnostics
-  /** Only set if variable expansion is enabled. */
+  /** The environment for expanding variables. Undefined if expansion is disabled. */
   private readonly env: Environment | undefined
   private readonly readsFiles: boolean
   private readonly emptyChecker: EmptyValueChecker
@@ -67,7 +70,7 @@ export class ValueReader {
     }
     if (flags.length === 0 && this.diagnostics.list.length === errorCountBefore) {
       if (this.emptyChecker.rejectEmptyNode(field, settingPath)) return field.initial
-      // `${VAR:}` may have expanded to nothing.
+      // The value may be empty after expansion, because `${VAR:}` allows an unset variable.
       const isEmptyValue = node !== undefined && rawValues.every(({ text }) => text.trim() === '')
       if (isEmptyValue && this.emptyChecker.getPolicy(field, settingPath) === 'refused') {
         this.emptyChecker.reportEmpty(field, settingPath)
@@ -177,7 +180,7 @@ export class ValueReader {
           value.kind === 'text'
             ? this.expandValue(of, childPath, value)
             : this.readListItems({ ...list, isPairs: false }, childPath)
-        // Report a name with no values left, rather than silently dropping it.
+        // Report a key whose list of values is empty, rather than silently dropping it.
         const nonEmpty = (values ?? []).filter(({ text }) => text.trim() !== '')
         if (nonEmpty.length === 0) {
           this.diagnostics.report(
@@ -200,7 +203,8 @@ export class ValueReader {
 
   /** Expands the variables in a value. Returns an empty array if it expands to nothing. */
   private expandValue(field: Field<unknown>, settingPath: SettingPath, node: YamlText): RawValue[] {
-    // URLs in source lines are always masked, but a field may mask more than that.
+    // Treat the value as secret if the field masks more of it than the URL masking that all source
+    // lines get.
     const isSecret =
       field.secret === true || (field.mask ?? maskUrls)(node.text) !== maskUrls(node.text)
     const origin = { range: node, hide: isSecret ? 'value' : 'nothing' } as const
@@ -231,7 +235,7 @@ export class ValueReader {
       const isOptional = !isEmpty || ifEmpty !== 'refused'
       return reject(
         `is ${state}, because the variable ${missing} is empty or not set`,
-        `a value in ${missing}${isOptional ? `; or \${${missing}:} ${hint}` : ''}`,
+        `a non-empty value in ${missing}${isOptional ? `; or \${${missing}:} ${hint}` : ''}`,
       )
     }
     return text !== '' || node.text === '' ? [{ text, origin }] : []
@@ -275,18 +279,18 @@ export class ValueReader {
 }
 
 /** Describes list syntax in error messages. */
-export const LIST_SYNTAX = 'items that begin with "- "'
+export const LIST_SYNTAX = 'a YAML list, with each item starting with "- "'
 
 const EMPTY = ['empty', 'to run without this setting'] as const
-const INCOMPLETE = ['incomplete', 'if it may be empty; $$ stands for a single $'] as const
+const INCOMPLETE = ['incomplete', 'if the variable may be empty; write $$ for a literal $'] as const
 
 const VARIABLE_SYNTAX =
-  '${VARIABLE}, ${VARIABLE:-default} or ${VARIABLE:?message}; $$ stands for a single $'
+  '${VARIABLE}, ${VARIABLE:-default} or ${VARIABLE:?message}; write $$ for a literal $'
 
 /**
- * Whether the value becomes unsafe if any of its variables is empty. The rest of a secret is known
- * to anyone who can read the file, `${VAR}*` would match everything, `/api/${VAR}` would cover more
- * paths, and `${VAR}:8002` would bind all interfaces.
+ * Whether every variable in the value must be non-empty, because an empty one would be unsafe. A
+ * secret would shrink to the part visible in the file, `${VAR}*` would match everything,
+ * `/api/${VAR}` would cover more paths, and `${VAR}:8002` would bind all interfaces.
  */
 function requiresAllVariables({ secret, type, options }: Field<unknown>, rest: string): boolean {
   if (secret === true || rest.includes('*') || options.ifEmpty === 'refused') return true
@@ -304,8 +308,8 @@ function getItemField({ of, options }: List<unknown>): Field<unknown> {
 }
 
 /** The `allowed` hints for a secret with an unexpanded variable, in a file and in a flag. */
-const UNEXPANDED_FILE_HINT = 'the secret itself; or ${VARIABLE} and the flag --config.expand-env'
-const UNEXPANDED_FLAG_HINT = 'the secret itself; let the shell replace variables of flags'
+const UNEXPANDED_FILE_HINT = 'the literal secret; or ${VARIABLE} together with --config.expand-env'
+const UNEXPANDED_FLAG_HINT = 'the literal secret; variables in flags must be expanded by the shell'
 
 /** Finds an unexpanded variable in a secret, or in the password of a URL. */
 function findUnexpandedSecret(field: Field<unknown>, text: string): string | undefined {
@@ -315,8 +319,8 @@ function findUnexpandedSecret(field: Field<unknown>, text: string): string | und
 }
 
 /**
- * Splits a comma-separated list. Empty items are dropped, unless the policy forbids them, in which
- * case `parse` rejects them.
+ * Splits a comma-separated list. Empty items are dropped. If the field forbids empty items, they
+ * are kept so that `parse` rejects them.
  */
 function splitList({ of }: List<unknown>, raw: RawValue): RawValue[] {
   const parts = raw.text.split(',').map((part) => part.trim())

@@ -6,8 +6,8 @@ import type { SectionOrigins } from './file-contents.ts'
 import { getDisplayName, type SettingPath } from './setting-path.ts'
 
 /**
- * Fills in settings from their environment variables (`variable`) if no flag or file sets them. A
- * URL and a token in the environment belong together: if a flag or file points the URL at another
+ * Fills in settings from their environment variables if no flag or file sets them. A token in the
+ * environment is tied to the URL in the environment: if a flag or file sets a URL with another
  * origin, the token is not used.
  */
 export class VariableDefaults {
@@ -40,7 +40,7 @@ export class VariableDefaults {
         if (isHarmless || text.trim() !== '') {
           values[key] = this.read(setting, settingPath, { variable, text })
         } else {
-          const message = `${variable} is empty; give a value, or unset it`
+          const message = `${variable} is empty; provide a value, or unset it`
           this.diagnostics.report(settingPath.path, message, { flag: variable })
         }
       } else if (
@@ -61,8 +61,8 @@ export class VariableDefaults {
     const origin = { flag: variable }
     if (sentTo !== undefined && this.overriddenUrls.has(sentTo)) {
       const message =
-        `${variable} is not sent: it is for ${sentTo}, and a flag or the file names another ` +
-        `port; unset ${sentTo} to send it there`
+        `${variable} is not sent: it is meant for ${sentTo}, but a flag or the configuration ` +
+          `file sets a different URL; unset ${sentTo} to send it anyway`
       this.diagnostics.warn(settingPath.path, message, origin)
       return field.initial
     }

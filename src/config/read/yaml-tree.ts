@@ -31,7 +31,10 @@ export interface YamlNull extends Range {
   readonly blank?: Blank | undefined
 }
 
-/** Why a value is implicitly empty: the character that made YAML swallow its text, or `nothing`. */
+/**
+ * Why a YAML value is implicitly empty: its text was read as an anchor (`&`) or a comment (`#`), or
+ * there was no text (`nothing`).
+ */
 export type Blank = '&' | '#' | 'nothing'
 
 export interface YamlList extends Range {
@@ -78,14 +81,14 @@ export function jsonToTree(value: unknown): YamlNode {
 }
 
 /**
- * Maximum number of values that aliases may expand to. Real files stay far below it; an alias bomb
- * exceeds it.
+ * Maximum number of values that YAML aliases may expand to. Protects against the billion laughs
+ * attack; real files stay far below it.
  */
 const ALIASED_MAX = 20_000
 const TAGS = new Set(['str', 'int', 'float', 'bool', 'null', 'map', 'seq'])
 
 interface Anchored {
-  /** Undefined while the node is still being built. */
+  /** The anchored node. Undefined while it is still being built, which reveals a circular alias. */
   built?: YamlNode
   count: number
 }
@@ -96,9 +99,7 @@ export class YamlTree {
   /** False if part of the document could not be built, leaving its settings unknown. */
   complete = true
   readonly root: YamlNode
-  /**
-   * The most recent node for each anchor. Aliases share the node, so each costs only one lookup.
-   */
+  /** The most recent node for each YAML anchor. Aliases reuse the node instead of copying it. */
   private readonly anchors = new Map<string, Anchored>()
   /** The number of values so far, including those that aliases expand to. */
   private count = 0
@@ -138,9 +139,9 @@ export class YamlTree {
       const value = this.build(pair.value as Node | null)
       const name = isScalar(pair.key) ? (pair.key.source ?? '') : ''
       if (name === '<<') merged.push(...this.mergedEntries(value, key))
-      else if (name === '') this.problems.push({ text: 'a key must be a name', range: key })
+      else if (name === '') this.problems.push({ text: 'a key must be a non-empty string', range: key })
       else if (names.has(name)) {
-        this.problems.push({ text: `key "${name}" is written twice`, range: key })
+        this.problems.push({ text: `duplicate key "${name}"`, range: key })
       } else {
         names.add(name)
         explicitEntries.push({ name, key, value })
@@ -153,7 +154,7 @@ export class YamlTree {
   private mergedEntries(value: YamlNode, key: Range): readonly YamlEntry[] {
     if (value.kind === 'map') return value.entries
     if (value.kind === 'list') return value.items.flatMap((item) => this.mergedEntries(item, key))
-    this.markIncomplete('<< must name a section, as in <<: *name', key)
+    this.markIncomplete('the merge key << must refer to a section, as in <<: *name', key)
     return []
   }
 
@@ -172,7 +173,7 @@ export class YamlTree {
     const tag = 'tag' in node && typeof node.tag === 'string' ? node.tag : undefined
     if (tag === undefined || TAGS.has(tag.replace('tag:yaml.org,2002:', ''))) return
     const displayTag = tag.replace('tag:yaml.org,2002:', '!!')
-    this.problems.push({ text: `tag ${displayTag} has no meaning here`, range, quotesSource: true })
+    this.problems.push({ text: `YAML tag ${displayTag} is not supported`, range, quotesSource: true })
   }
 
   private withinLimit(count: number): boolean {
@@ -193,10 +194,13 @@ export class YamlTree {
 function describeMissingAnchor(name: string): string {
   return name.startsWith('.')
     ? `YAML reads * as an alias; write the wildcard in quotes: "*${name}"`
-    : `alias *${name} has no anchor &${name} before it`
+    : `alias *${name} has no preceding anchor &${name}`
 }
 
-/** Plain scalars keep their source text, so `0123` and `1_000` are not parsed as numbers here. */
+/**
+ * Converts a YAML scalar to a tree node. Plain scalars keep their source text, so `0123` and
+ * `1_000` are not parsed as numbers here.
+ */
 function scalar(node: Scalar, range: Range): YamlNode {
   const { value, source = '', type } = node
   const blank = source === '' ? getBlankReason(node) : undefined

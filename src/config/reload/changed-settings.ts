@@ -8,8 +8,8 @@ export function changedSettings(root: Section, before: unknown, after: unknown):
   const old = [...walkSettingValues(root, before)]
   const current = [...walkSettingValues(root, after)]
   return current.filter((entry, index) => {
-    // Ignore content changes in files that the program watches itself. `orFile` puts the path right
-    // after the value, and a changed path is reported separately.
+    // Ignore a changed value that comes from a file that the program watches itself. The next entry
+    // is the value's `_file` setting, and a change to that path is reported separately.
     const isInFile = old[index + 1]?.value !== '' && current[index + 1]?.value !== ''
     if (entry.setting.options.followsFile === true && isInFile) return false
     return !isSame(entry, old[index]?.value, entry.value)
@@ -17,8 +17,8 @@ export function changedSettings(root: Section, before: unknown, after: unknown):
 }
 
 /**
- * Returns the effective configuration after a reload: `start`, with reloadable settings taken from
- * `last`.
+ * Returns the effective configuration after a reload: the startup configuration (`start`), with
+ * reloadable settings taken from the latest one (`last`).
  */
 export function effectiveSettings<Root extends Section>(
   root: Root,

@@ -91,7 +91,7 @@ test('files referenced by settings are watched, including newly referenced ones'
   expect(taken.at(-1)?.token.reveal()).toBe('two')
 })
 
-test('a warning lists the settings that need a restart until they are reverted', async () => {
+test('a warning lists the changed settings that need a restart, until the changes are reverted', async () => {
   const { write, reload, logger } = running('proxy: { port: 1 }\n')
   const warnings = () =>
     logger.entries.flatMap(({ level, fields }) => (level === 'warn' ? [fields['settings']] : []))
@@ -105,7 +105,7 @@ test('a warning lists the settings that need a restart until they are reverted',
   expect(warnings().length).toBe(2)
 })
 
-test('worker startup settings need no restart if the program has workers', async () => {
+test('settings that workers read at startup can be reloaded without a full restart if workers are enabled', async () => {
   const changed = 'proxy: { timeout: 2s, head_max: 9, port: 2 }\n'
   const entriesWith = async (hasWorkers: boolean) => {
     const { write, reload, logger, outcomes } = running(
@@ -143,7 +143,7 @@ test('effectiveSettings: settings that need a restart keep their startup values'
   expect(effectiveSettings(root, start, last, true).proxy).toMatchObject({ port: 1, headMax: 2 })
 })
 
-test('an invalid file changes nothing, and every problem is logged', async () => {
+test('reloading an invalid file keeps the current configuration and logs every error', async () => {
   const { write, reload, logger, taken, folder, outcomes } = running('proxy: { timeout: 1s }\n')
   write('piko.yaml', 'proxy:\n  timout: 2s\n  port: many\ntoken: hunter2\nx: [hunter2]\n')
   await reload.reload({ signal: 'SIGHUP' })
@@ -170,7 +170,7 @@ test('an invalid file changes nothing, and every problem is logged', async () =>
     expect.objectContaining({ message: 'configuration problem' }),
     {
       level: 'error',
-      message: 'configuration not reloaded; the old one stays in force',
+      message: 'configuration not reloaded; the old one stays in effect',
       fields: { signal: 'SIGHUP', reason: 'the configuration is invalid' },
     },
   ])
@@ -178,7 +178,7 @@ test('an invalid file changes nothing, and every problem is logged', async () =>
   expect(JSON.stringify(logger.entries)).not.toContain('hunter2')
 })
 
-test('a program that cannot apply a configuration keeps the old one until the next reload', async () => {
+test('if applying a reloaded configuration fails, the old configuration stays active until the next reload', async () => {
   let refuses = true
   const { write, reload, logger, taken } = running('proxy: { timeout: 1s }\n', () => {
     if (refuses) throw new Error('the key does not fit')

@@ -36,7 +36,7 @@ export interface ConfigReloadOptions {
   readonly hasWorkers?: boolean | undefined
 }
 
-/** A loaded configuration and the means to reload it. */
+/** A loaded configuration, with a function to load it again. */
 export interface ConfigSource<Root extends Section> {
   readonly root: Root
   readonly config: ConfigOf<Root>
@@ -67,7 +67,7 @@ export class ConfigReload<Root extends Section> {
   private readonly report: (outcome: ReloadOutcome) => void
   private readonly hasWorkers: boolean
   private readonly watch: FileWatch
-  /** The startup configuration. Settings without `reload` keep these values. */
+  /** The startup configuration. Settings that are not reloadable keep these values. */
   private readonly initial: ConfigOf<Root>
   private current: ConfigOf<Root>
   /** Runs reloads one at a time. */
@@ -131,7 +131,7 @@ export class ConfigReload<Root extends Section> {
 
   private warnRestartNeeded(settings: readonly string[]): void {
     if (settings.length === 0) return
-    this.logger.warn('these settings need a restart; the old values stay in force', { settings })
+    this.logger.warn('these settings need a restart; the old values stay in effect', { settings })
   }
 
   private handleFailure(error: unknown, cause: Readonly<Record<string, unknown>>): void {
@@ -141,7 +141,7 @@ export class ConfigReload<Root extends Section> {
       this.logger.error('configuration problem', toLogFields(problem))
     }
     const reason = isConfigError ? 'the configuration is invalid' : describeError(error)
-    this.logger.error('configuration not reloaded; the old one stays in force', {
+    this.logger.error('configuration not reloaded; the old one stays in effect', {
       ...cause,
       reason,
     })

@@ -71,7 +71,7 @@ test('detects the symlink swap of a Kubernetes volume', async () => {
   expect(await changed).toEqual([join(folder, 'a')])
 })
 
-test('other files in the directory are ignored', async () => {
+test('changes to unwatched files in the same directory are ignored', async () => {
   const { folder, news } = watched(['b'], file('a'))
   const changed = news()
   writeFileSync(join(folder, 'a'), 'two')

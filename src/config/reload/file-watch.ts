@@ -24,7 +24,7 @@ export class FileWatch {
   private debounceTimer: NodeJS.Timeout | undefined
 
   /**
-   * `changed` receives the paths of all files that changed together. Watching does not keep the
+   * `onChange` receives the paths of all files that changed together. Watching does not keep the
    * process alive.
    */
   constructor(changed: (paths: readonly string[]) => void) {

@@ -9,7 +9,9 @@ const UNIT_BYTES = {
   b: 1,
 } as const
 
-/** Largest first: a size is formatted in the first unit that divides it. */
+/**
+ * The binary units, largest first. A size is formatted in the first unit that divides it exactly.
+ */
 const BINARY_UNITS = [
   ['GiB', UNIT_BYTES.gib],
   ['MiB', UNIT_BYTES.mib],

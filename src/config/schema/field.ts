@@ -9,17 +9,17 @@ export type ParseResult<Value> = { readonly value: Value } | { readonly refused:
 
 /**
  * How to treat a setting that is present but empty. Scripts and templates produce empty values when
- * a variable is unset, so choose the policy by what the program would do without the value.
+ * a variable is unset, so choose the policy by what omitting the value would do.
  *
- *     policy      without the value               "", [], null or ${VAR:}    any other empty value
- *                                                 in a file
- *     harmless    nothing more is allowed         accepted                   accepted
- *     deliberate  more is allowed                 accepted                   rejected
- *     refused     a rule, token or write gets     rejected                   rejected
- *                 a wider or different scope
+ *     policy      effect of omitting the value     explicitly empty    implicitly empty
+ *     harmless    grants no extra access           accepted            accepted
+ *     deliberate  grants extra access              accepted            rejected
+ *     refused     widens or changes the scope      rejected            rejected
+ *                 of a rule, token or write
  *
- * Other empty values are an empty flag or variable, whitespace, and nothing after the colon.
- * Variables in a secret or a path must always be set.
+ * Explicitly empty means `""`, `[]`, `null` or `${VAR:}` in a file. Implicitly empty means an empty
+ * flag or variable, only whitespace, or nothing after the colon. Variables in a secret or a path
+ * must always be set.
  */
 export type IfEmpty = 'harmless' | 'deliberate' | 'refused'
 
@@ -37,22 +37,25 @@ export interface FieldOptions<Value = unknown> {
   /** If true, an empty value is an error such as `missing bind addr`. */
   readonly required?: boolean
   /**
-   * Mandatory for strings, lists and lists of sections (see `EmptyPolicy`). Other kinds keep their
-   * default.
+   * How to treat an empty value. Must be given for strings, lists and lists of sections (see
+   * `EmptyPolicy`). Other types fall back to their default.
    */
   readonly ifEmpty?: IfEmpty
-  /** For `orFile` settings: the program re-reads the file itself, so a change needs no restart. */
+  /**
+   * For settings with a `_file` variant: whether the program re-reads the file itself, so that a
+   * change needs no restart.
+   */
   readonly followsFile?: boolean
   /**
-   * Marks a one-time secret that installers erase after use. An unset variable or unusable file
-   * then means no value rather than an error, though the file causes a warning.
+   * Marks a one-time secret that installers erase after use. An unset variable or unusable file is
+   * then treated as no value rather than as an error. An unusable file still causes a warning.
    */
   readonly mayBeWiped?: boolean
   /** The environment variable to read if no flag or file sets the value. */
   readonly variable?: string
   /**
-   * For a token read from a variable: the variable holding the URL that the token is meant for. The
-   * URL setting must be declared first.
+   * For a token read from an environment variable: the name of the variable that holds the URL it
+   * may be sent to. The URL setting must be declared first.
    */
   readonly sentTo?: string
   /** If true, the setting has no flag. */
@@ -63,7 +66,7 @@ export interface FieldOptions<Value = unknown> {
   readonly aliases?: readonly string[]
   /** Whether the setting appears in the short help. */
   readonly basic?: boolean
-  /** Overrides the kind's description of the allowed values. */
+  /** Overrides the description of the allowed values that error messages show. */
   readonly allowed?: string
   /** The number's unit as shown in help, e.g. `connections`. */
   readonly unit?: string
@@ -71,7 +74,10 @@ export interface FieldOptions<Value = unknown> {
   readonly reload?: ReloadMode
   /** Extra validation. Returns an error message if the value is invalid. */
   check?(value: Value): string | undefined
-  /** Like `check`, for a value that refers to a file. Skipped by `config check --skip-files`. */
+  /**
+   * Validates the file that the value refers to, returning an error message if it is unusable.
+   * Skipped by `config check --skip-files`.
+   */
   checkFile?(value: Value): string | undefined
 }
 
@@ -96,7 +102,10 @@ export interface FieldKind<Value> {
   parse(text: string, name: string): ParseResult<Value>
   /** Formats a value for YAML, in a form that `parse` accepts. */
   format(value: Value): string | number | boolean
-  /** Creates a value that tracks its file (`followsFile`). `text` is the file's current content. */
+  /**
+   * Creates a value that re-reads its file on each use (`followsFile`). `text` is the file's
+   * current content.
+   */
   fromFile?(path: string, text: string): Value
   /** Masks the secret parts of an unparsed, possibly invalid value. */
   readonly mask?: (text: string) => string
@@ -140,6 +149,6 @@ export function defineField<Value>(
 function initialValue<Value>(kind: FieldKind<Value>, text?: string | number | boolean): Value {
   if (text === undefined) return kind.empty
   const parsed = kind.parse(String(text), 'default')
-  assert('value' in parsed, `${text} is a valid default for a ${kind.type}`)
+  assert('value' in parsed, `the default of a ${kind.type} setting must be valid, but is ${text}`)
   return parsed.value
 }

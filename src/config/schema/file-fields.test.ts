@@ -45,7 +45,7 @@ function messageAbout(yaml: string, argv: readonly string[] = []): string {
   return 'nothing is wrong'
 }
 
-test('the value is read from the file, without trailing line breaks', () => {
+test("a setting's value is read from its referenced file, without trailing line breaks", () => {
   const key = write('key', ' hunter2 \r\n\n')
   const { auth: settled } = load(`auth:\n  hmac_secret_key_file: ${key}\n`)
   expect(settled.hmacSecretKey.reveal()).toBe(' hunter2 ')
@@ -53,7 +53,7 @@ test('the value is read from the file, without trailing line breaks', () => {
   expect(JSON.stringify(settled)).not.toContain('hunter2')
 })
 
-test('a secret tracks its file, and keeps its last value while the file is missing', () => {
+test('a file-based secret follows changes to the file, and keeps its last value while the file is missing', () => {
   const key = write('rotated', 'one\n')
   const { hmacSecretKey } = load(`auth:\n  hmac_secret_key_file: ${key}\n`).auth
   write('rotated', 'two\n')
@@ -64,13 +64,13 @@ test('a secret tracks its file, and keeps its last value while the file is missi
   expect(hmacSecretKey.reveal()).toBe('two')
 })
 
-test('list items can also read values from files', () => {
+test('settings inside list items can read their values from files', () => {
   const name = write('name', 'bob\n')
   const { tenants } = load(`tenants:\n  - auth:\n      name_file: ${name}\n`)
   expect(tenants[0]?.auth.name).toBe('bob')
 })
 
-test('a flag for either setting overrides the other one in the configuration file', () => {
+test('a flag for a setting overrides its _file variant in the config file, and vice versa', () => {
   const name = write('name', 'bob\n')
   const inFile = load(`auth:\n  name_file: ${name}\n`, ['--auth.name', 'ann']).auth
   expect(inFile).toMatchObject({ name: 'ann', nameFile: '' })
@@ -87,7 +87,7 @@ test.each([
   ],
   [
     'auth:\n  hmac_secret_key_file: /nowhere/key\n',
-    `etc/piko.yaml:2:25: auth: hmac secret key file cannot be read: there is no such file
+    `etc/piko.yaml:2:25: auth: hmac secret key file cannot be read: no such file
     2 |   hmac_secret_key_file: /nowhere/key
       |                         ^^^^^^^^^^^^`,
   ],
@@ -110,7 +110,7 @@ test("a file's content is validated like an inline value", () => {
   )
 })
 
-test('a configuration that references a file is serialized so that it loads again', () => {
+test('a configuration that references a file can be serialized and loaded again', () => {
   const key = write('key', 'hunter2\n')
   const yaml = resolvedYaml(root, load(`auth:\n  hmac_secret_key_file: ${key}\n`))
   expect(yaml).not.toContain('hmac_secret_key:')

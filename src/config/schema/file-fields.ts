@@ -33,7 +33,7 @@ const pathKind: FieldKind<string> = {
   format: (value) => value,
 }
 
-/** The pair of settings that `orFile` defines: `<key>` and `<key>File`. */
+/** A setting and its `_file` variant, as defined by `orFile`: `<key>` and `<key>File`. */
 type WithFile<Key extends string, Value> = Readonly<Record<Key, Field<Value>>> &
   Readonly<Record<`${Key}File`, Field<string>>>
 

@@ -13,12 +13,17 @@ export type YamlName<Key> = Key extends `${infer First}${infer Rest}`
   ? `${First extends Lowercase<First> ? First : `_${Lowercase<First>}`}${YamlName<Rest>}`
   : ''
 
-/** `['proxy', 'bind_addr']` → `proxy.bind-addr`, without leading dashes. */
+/**
+ * Converts a YAML path to a flag name without leading dashes: `['proxy', 'bind_addr']` →
+ * `proxy.bind-addr`.
+ */
 export function flagName(path: readonly string[]): string {
   return path.join('.').replaceAll('_', '-')
 }
 
-/** `bind_addr` → `bind addr`, as in the Go Piko's messages: `missing bind addr`. */
+/**
+ * Converts a YAML name to the form used in messages, as in the Go Piko: `bind_addr` → `bind addr`.
+ */
 export function toDisplayName(name: string): string {
   return name.replaceAll('_', ' ')
 }

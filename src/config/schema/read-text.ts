@@ -5,12 +5,12 @@ const MIB = 1_048_576
 const CHUNK_BYTES = 16_384
 
 const REASONS: Readonly<Record<string, string>> = {
-  ENOENT: 'there is no such file',
+  ENOENT: 'no such file',
   EISDIR: 'it is a directory',
   EACCES: 'permission denied',
-  ENOTDIR: 'a part of its path is not a directory',
-  ELOOP: 'its symbolic links run in circles',
-  ENAMETOOLONG: 'its path is too long',
+  ENOTDIR: 'a component of the path is not a directory',
+  ELOOP: 'too many levels of symbolic links',
+  ENAMETOOLONG: 'the path is too long',
 }
 
 /** Why a file is unusable: an error phrase to append to its name, and the system error code. */
@@ -75,7 +75,7 @@ export function isDer(bytes: Buffer): boolean {
   const [tag, length = 0] = bytes
   if (tag !== 0x30) return false
   if (length >= 0x80) return length <= 0x83
-  // Every key contains an object identifier (tag 6), whereas text starting with `0` has no such
-  // byte.
+  // A short SEQUENCE could also be text starting with `0`. Every DER key contains an object
+  // identifier (tag 6), a byte that does not occur in text.
   return length === bytes.length - 2 && bytes.includes(0x06)
 }

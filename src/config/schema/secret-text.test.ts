@@ -6,12 +6,12 @@ const token = new SecretText('hunter2')
 
 test.each([
   ['as a string', String(token)],
-  ['joined', [token, ''].join()],
+  ['when joined', [token, ''].join()],
   ['as JSON', JSON.stringify({ token })],
-  ['inspected', inspect({ nested: { token } }, { showHidden: true, depth: 9 })],
-  ['formatted', format('%s %j %o', token, token, token)],
-  ['taken apart', JSON.stringify(Object.entries(token))],
-  ['copied', JSON.stringify(Object.assign({}, token))],
+  ['when inspected', inspect({ nested: { token } }, { showHidden: true, depth: 9 })],
+  ['when formatted', format('%s %j %o', token, token, token)],
+  ['in Object.entries', JSON.stringify(Object.entries(token))],
+  ['when copied', JSON.stringify(Object.assign({}, token))],
 ])('a secret is masked %s', (_, shown) => {
   expect(shown).not.toContain('hunter2')
 })

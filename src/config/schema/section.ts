@@ -14,7 +14,10 @@ export interface List<Value> {
    * YAML.
    */
   readonly isPairs: boolean
-  /** Whether a name in that map may have a list of values, each of which becomes an item. */
+  /**
+   * For a list of pairs written as a YAML map: whether a key may have a list of values. Each value
+   * becomes its own pair.
+   */
   readonly hasLists: boolean
 }
 
@@ -66,17 +69,20 @@ export interface SectionOptions<Fields extends Shape = Shape> {
   readonly aliases?: readonly string[]
   readonly yamlOnly?: boolean
   readonly deprecated?: string
-  /** Set on sections that protect a whole port, such as `auth`. */
+  /**
+   * How to treat the section if it is present but empty. Set on sections that protect a whole port,
+   * such as `auth`.
+   */
   readonly ifEmpty?: IfEmpty
   /**
-   * The keys, including empty ones, that an earlier release's `config check` printed. A file
-   * containing all of them was generated from that output, so its `""` and `[]` values are
-   * accepted.
+   * The keys that an earlier release's `piko config check` printed for this section, including
+   * empty ones. A file with all of these keys is assumed to be a copy of that output, so its `""`
+   * and `[]` values are accepted.
    */
   readonly printedKeys?: readonly string[]
   /**
-   * Allows a boolean in place of the section. Names the setting that `false` turns on and `true`
-   * turns off.
+   * Allows `true` or `false` as a shorthand for the whole section. The value names the boolean
+   * setting that disables the section, such as `disable`.
    */
   readonly off?: string
   /** When changes to any setting in this section take effect. */
@@ -114,8 +120,8 @@ type ListOptions<Value> = FieldOptions<readonly Value[]> &
   EmptyPolicy & {
     readonly default?: readonly Value[]
     /**
-     * The item type. Give it `ifEmpty: 'refused'` if losing an item would make the list more
-     * permissive.
+     * The type of the list's items. Give it `ifEmpty: 'refused'` if dropping an empty item would
+     * make the list more permissive.
      */
     readonly of?: Field<Value>
     readonly isPairs?: boolean
@@ -129,7 +135,7 @@ export function items<Fields extends Shape>(
   return { node: 'items', of, options }
 }
 
-/** A child setting with its key in code and its YAML name. */
+/** A setting in a section, with its key in code and its YAML name. */
 export interface Child {
   readonly key: string
   readonly name: string

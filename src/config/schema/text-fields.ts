@@ -19,7 +19,7 @@ type AddressOptions = FieldOptions<HostPort> & EmptyPolicy & { readonly default?
 export function text(options: TextOptions): Field<string> {
   const kind: FieldKind<string> = {
     type: 'text',
-    allowed: 'a text',
+    allowed: 'a string',
     empty: '',
     json: { type: 'string' },
     parse: (value) => ({ value }),
@@ -30,7 +30,7 @@ export function text(options: TextOptions): Field<string> {
 
 const secretKind: FieldKind<SecretText> = {
   type: 'secret',
-  allowed: 'a text',
+  allowed: 'a string',
   empty: new SecretText(''),
   json: { type: 'string' },
   secret: true,
@@ -59,19 +59,20 @@ const SUSPICIOUS_PATTERNS: readonly (readonly [isIn: (value: string) => boolean,
   [
     [
       (value) => value.startsWith('\ufeff'),
-      'begins with a byte order mark, which a file would lose',
+      'begins with a byte order mark, which is stripped when a secret is read from a file',
     ],
-    [(value) => /[\r\n]$/.test(value), 'ends with a line break, which a file would lose'],
+    [(value) => /[\r\n]$/.test(value), 'ends with a line break, which is stripped when a secret is read from a file'],
     [(value) => value !== value.trim(), 'begins or ends with whitespace'],
     [isQuoted, 'is wrapped in quotes'],
-    [(value) => /[\r\n]/.test(value), 'has several lines'],
+    [(value) => /[\r\n]/.test(value), 'has multiple lines'],
   ]
 
 function findSecretWarning(value: string): string | undefined {
   const description = SUSPICIOUS_PATTERNS.find(([matches]) => matches(value))?.[1]
   return (
     description &&
-    `${description}; that is part of the secret, so all who share it need the same bytes`
+    `${description}; this counts as part of the secret, so everyone who shares it must use ` +
+      'exactly the same bytes'
   )
 }
 
@@ -85,8 +86,8 @@ export function bearerToken(options: FieldOptions<SecretText>): Field<SecretText
     parse(value, name) {
       const token = normalizeToken(value)
       const isBlank = token === '' && value !== '' && options.mayBeWiped !== true
-      if (isBlank) return { refused: `${name} has only blanks or quotes` }
-      if (/[\r\n]/.test(token)) return { refused: `${name} has several lines; a token is one` }
+      if (isBlank) return { refused: `${name} contains only whitespace or quotes` }
+      if (/[\r\n]/.test(token)) return { refused: `${name} has multiple lines, but a token must be a single line` }
       return { value: new SecretText(token) }
     },
     fromFile: (path, value) => new TokenFile(path, value),
@@ -103,7 +104,7 @@ export function address(options: AddressOptions): Field<HostPort | undefined> {
   const mayBeEmpty = options.default === undefined
   const kind: FieldKind<HostPort | undefined> = {
     type: 'address',
-    allowed: 'host:port, as in 10.0.0.1:8000, or :port for every address of the host',
+    allowed: 'host:port, as in 10.0.0.1:8000, or :port for all interfaces',
     empty: undefined,
     json: { type: 'string', pattern: String.raw`^(\[[0-9a-fA-F:.]+\]|[^:\[\]\s/]*):\d{1,5}$` },
     parse(value, name) {
@@ -143,7 +144,10 @@ export function url(
   return defineField(kind, options)
 }
 
-/** Helm parses YAML 1.1, where these words are booleans, and renders them as `true` and `false`. */
+/**
+ * The boolean equivalents of the choices `on` and `off`. Helm parses YAML 1.1, where these words
+ * are booleans, and renders them as `true` and `false`.
+ */
 const BOOLEANS: Readonly<Record<string, boolean>> = { on: true, off: false }
 
 /**

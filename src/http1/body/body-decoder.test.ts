@@ -170,7 +170,7 @@ test.each([
   'AUTHORIZATION: Basic b',
   'If-None-Match: "e"',
   'Set-Cookie: a=b',
-])('BodyDecoder: drops the trailer %s and keeps the others', (line) => {
+])('BodyDecoder: drops the forbidden trailer %s and keeps the allowed trailers', (line) => {
   const text = `5\r\nhello\r\n0\r\nA: b\r\n${line}\r\nIf: c\r\n\r\n`
   expect(decode(CHUNKED, text)).toMatchObject({
     body: 'hello',
@@ -216,7 +216,7 @@ test.each([
   }
 })
 
-test('BodyDecoder: accepts the largest safe integer as a chunk size and rejects the next one', () => {
+test('BodyDecoder: accepts a chunk size of Number.MAX_SAFE_INTEGER and rejects a larger size', () => {
   const begin = (size: string) => decode(CHUNKED, `${size}\r\nx`)
   expect(begin('1fffffffffffff')).toMatchObject({ code: undefined, body: 'x' })
   expect(begin('20000000000000').code).toBe('bad-chunk')
@@ -265,7 +265,7 @@ test.each<BodyFraming>([{ kind: 'none' }, { kind: 'length', bytes: 0 }])(
   },
 )
 
-test('BodyDecoder: passes views into the chunk, not copies', () => {
+test('BodyDecoder: emits zero-copy views of the input buffer', () => {
   const chunk = Uint8Array.from(Buffer.from('5\r\nhello\r\n'))
   const buffers: unknown[] = []
   const sink = { data: (bytes: Uint8Array) => buffers.push(bytes.buffer), end: () => {} }
@@ -274,7 +274,7 @@ test('BodyDecoder: passes views into the chunk, not copies', () => {
   expect(buffers[0]).toBe(chunk.buffer)
 })
 
-test('BodyDecoder: decodes nothing after a violation', () => {
+test('BodyDecoder: stops decoding after a protocol violation', () => {
   const sink = { data: () => expect.unreachable(), end: () => expect.unreachable() }
   const decoder = new BodyDecoder(CHUNKED, sink, { decodeLatin1, trailerBytesMax: 0 })
   decoder.push(Uint8Array.from(Buffer.from('x\r\n')))
@@ -308,7 +308,7 @@ test('BodyDecoder: coalesces a long run of small chunks, preserving their order'
   expect(pieces.length).toBeLessThan(200)
 })
 
-test('BodyDecoder: chunks after a long run decode the same as when pushed byte by byte', () => {
+test('BodyDecoder: chunks that follow many small chunks decode the same as when pushed byte by byte', () => {
   const run = '1\r\nx\r\n'.repeat(70)
   const whole = fc
     .tuple(fc.string({ minLength: 1, maxLength: 300, size: 'max' }), fc.constantFrom('', '0'))

@@ -9,7 +9,7 @@ import { parseTrailers } from './trailers.ts'
 import { HttpViolation, type HttpViolationCode } from '../head/violation.ts'
 
 export interface BodyHandler {
-  /** The next bytes of the body. Never empty, and usually a view into the pushed chunk. */
+  /** Called with body data. `bytes` is never empty, and is usually a view into the pushed chunk. */
   data(bytes: Uint8Array): void
   /** The body is complete. Called at most once, and never for a truncated or malformed body. */
   end(trailers: RawHeaders): void
@@ -59,7 +59,7 @@ export class BodyDecoder {
   private readonly decodeLatin1: DecodeLatin1
   /** Whether trailers follow a Content-Length body. */
   private readonly hasTrailers: boolean
-  /** Created lazily, when the first line is read. */
+  /** Reads chunk size and trailer lines. Created on first use. */
   private lineReader: LineReader | undefined
   private state: State
   /** Bytes of the body, or of the current chunk, that have not arrived yet. */
@@ -106,7 +106,10 @@ export class BodyDecoder {
     return this.state === 'done' ? 'complete' : 'truncated'
   }
 
-  /** Decodes the next element, starting at index `at`. Returns the index after it. */
+  /**
+   * Decodes the next piece of the body (data or a framing line) at index `at`. Returns the index
+   * after it.
+   */
   private step(chunk: Uint8Array, at: number): number {
     switch (this.state) {
       case 'bytes':

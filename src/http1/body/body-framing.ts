@@ -43,7 +43,9 @@ export function responseBodyFraming(
   return hasNoBody(head.status, requestMethod) ? NONE : framing
 }
 
-/** RFC 9112 §6.3, rules 1 and 2. */
+/**
+ * Whether the status or request method rules out a response body (RFC 9112 §6.3, rules 1 and 2).
+ */
 function hasNoBody(status: number, requestMethod: string): boolean {
   if (status < 200 || status === 204 || status === 304) return true
   return requestMethod === 'HEAD' || (requestMethod === 'CONNECT' && status < 300)
@@ -78,7 +80,9 @@ function parseDeclaredFraming(
   return codingCount > 0 ? parseTransferEncoding(coding, minorVersion) : undefined
 }
 
-/** Accepts digits only: no sign, no list, no empty value, and no number beyond 2^53 - 1. */
+/**
+ * Parses Content-Length. Accepts digits only: no sign, list, empty value or number above 2^53 - 1.
+ */
 function parseContentLength(value: string): BodyFraming | HttpViolation {
   const bytes = /^[0-9]+$/.test(value) ? Number(value) : Number.NaN
   return Number.isSafeInteger(bytes)
@@ -86,7 +90,10 @@ function parseContentLength(value: string): BodyFraming | HttpViolation {
     : new HttpViolation('bad-content-length')
 }
 
-/** An HTTP/1.0 request with a transfer coding has faulty framing (§6.1). */
+/**
+ * Parses Transfer-Encoding. Only `chunked` is supported, and not in HTTP/1.0 requests (RFC 9112
+ * §6.1).
+ */
 function parseTransferEncoding(value: string, minorVersion: 0 | 1): BodyFraming | HttpViolation {
   return minorVersion === 1 && value.toLowerCase() === 'chunked'
     ? CHUNKED

@@ -9,7 +9,10 @@ export const CHUNK_LINE_BYTES_MAX = 1_024
 
 const QUOTED = '"(?:[\\t !#-\\[\\]-~\\x80-\\xff]|\\\\[\\t -~\\x80-\\xff])*"'
 
-/** The RFC 9112 §7.1.1 grammar minus its optional whitespace, which parsers disagree on. */
+/**
+ * Matches a chunk size line (RFC 9112 §7.1.1). Optional whitespace is rejected, because parsers
+ * disagree on it.
+ */
 const CHUNK_LINE = new RegExp(`^([0-9A-Fa-f]{1,16})(?:;${TOKEN}(?:=(?:${TOKEN}|${QUOTED}))?)*$`)
 
 /**

@@ -3,7 +3,7 @@ import { formatFieldLines } from '../head/field-lines.ts'
 import type { RawHeaders } from '../../http/headers.ts'
 
 /**
- * Chunked encoding (RFC 9112 §7.1) is written around the data, so the data is never copied:
+ * The CRLF after a chunk's data (RFC 9112 §7.1). Framing is written separately to avoid a copy:
  *
  *     formatChunkSize(31)  31 bytes  CHUNK_TAIL   …   formatLastChunk([])
  *     1f CR LF             data      CR LF            0 CR LF CR LF

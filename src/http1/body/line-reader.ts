@@ -49,7 +49,10 @@ export class LineReader {
   }
 }
 
-/** Uses a loop because `indexOf` cannot stop at `to`, and these lines are short. */
+/**
+ * Returns the index of the first LF in [from, to), or -1. `indexOf` has no end bound, and these
+ * lines are short, so a loop is used.
+ */
 function findLineFeed(bytes: Uint8Array, from: number, to: number): number {
   for (let at = from; at < to; at += 1) {
     if (bytes[at] === LF) return at

@@ -19,7 +19,7 @@ const line = fc.record({
   added: fc.array(fc.tuple(name, value), { maxLength: 1 }),
 })
 
-test('ReceivedLines: produces the same output as plain formatting for any fields', () => {
+test('ReceivedLines: reusing received header lines produces the same output as formatting them from scratch', () => {
   fc.assert(
     fc.property(fc.array(line), fc.boolean(), (lines, hasLastEnd) => {
       const text = lines.map((l) => `${l.name}:${l.blanks[0]}${l.value}${l.blanks[1]}\r\n`).join('')
@@ -31,14 +31,14 @@ test('ReceivedLines: produces the same output as plain formatting for any fields
   )
 })
 
-test('ReceivedLines: only new fields are formatted', () => {
+test('ReceivedLines: formats only the headers that were added after parsing', () => {
   // The text differs from the fields, which shows the source of each line.
   const fields = ['a', '1', 'b', '2', 'c', '3', 'd', '4']
   const lines = ReceivedLines.of('A: 1\r\nB: 2\r\nC: 3\r\nD: 4\r\n', 0, fields)
   expect(formatFieldLines(['a', '1', 'x', '0', 'd', '4'], lines)).toBe('A: 1\r\nx: 0\r\nD: 4\r\n')
 })
 
-test('ReceivedLines: a field mutated in place is reformatted and revalidated', () => {
+test('ReceivedLines: a header mutated in place is reformatted and revalidated', () => {
   const { headers, lines } = parse('a: 123\r\n')
   headers[1] = '456'
   expect(formatFieldLines(headers, lines)).toBe('a: 456\r\n')

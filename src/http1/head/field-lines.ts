@@ -65,7 +65,9 @@ function formatLine(name: string, value: string): string {
   return `${name}: ${value}\r\n`
 }
 
-/** How many consecutive received fields the lookup skips when searching for the next match. */
+/**
+ * How many received headers to look ahead when matching an outgoing header to its original line.
+ */
 const LOOKAHEAD_FIELDS_MAX = 2
 
 /** Fixed overhead of a field line: colon, space and CRLF. */
@@ -85,7 +87,10 @@ const LINE_OVERHEAD_BYTES = 4
 export class ReceivedLines {
   private readonly text: string
   private readonly start: number
-  /** A private copy, so that mutating the head's headers cannot cause a stale line to be sent. */
+  /**
+   * A copy of the parsed headers, so that later changes to the head cannot cause a stale line to be
+   * sent.
+   */
   private readonly fields: Readonly<RawHeaders>
 
   private constructor(text: string, start: number, fields: Readonly<RawHeaders>) {
@@ -111,7 +116,8 @@ export class ReceivedLines {
   /** Serializes `fields`, reusing received lines where possible and validating all others. */
   format(fields: Readonly<RawHeaders>): string {
     let lines = ''
-    // [start, end) is the slice being extended; `next` indexes the received field after it.
+    // [start, end) is the run of received lines being reused. `next` is the index of the first
+    // received header after that run.
     let start = this.start
     let end = start
     let next = 0

@@ -127,7 +127,7 @@ test.each([
   ['GET / HTTP/0.9', 'bad-version'],
   ['GET / http/1.1', 'bad-version'],
   ['GET / HTTP/1.11', 'bad-request-line'],
-])('%j is rejected: %s', (line, code) => {
+])('parseRequestHead: rejects the request line %j: %s', (line, code) => {
   expect(request(line)).toBe(code)
 })
 
@@ -158,7 +158,7 @@ test.each([
   ['HTTP/1.1 200 O\nK', 'bare-line-feed'],
   ['HTTP/1.2 200 OK', 'bad-version'],
   ['ICY 200 OK', 'bad-version'],
-])('%j is rejected: %s', (line, code) => {
+])('parseResponseHead: rejects the status line %j: %s', (line, code) => {
   expect(response(line)).toBe(code)
 })
 
@@ -202,7 +202,7 @@ test('parseRequestHead: requires exactly one Host; HTTP/1.0 may have none', () =
   ])
 })
 
-test('head parsers: limit the number of fields', () => {
+test('head parsers: enforce the maximum number of headers', () => {
   const fields = (count: number) =>
     codeOf(parseResponseHead(`HTTP/1.1 200\r\n${'a:\r\n'.repeat(count)}`))
   expect(fields(RESPONSE_FIELDS_MAX)).toBe('accepted')
@@ -213,7 +213,7 @@ test('head parsers: limit the number of fields', () => {
   expect(requestFields(FIELDS_MAX + 1)).toBe('too-many-fields')
 })
 
-test('parseResponseHead: accepts a field called __proto__', () => {
+test('parseResponseHead: accepts a header named __proto__', () => {
   const head = parseResponseHead('HTTP/1.1 200 OK\r\n__proto__: x\r\n')
   expect(head).toMatchObject({ headers: ['__proto__', 'x'] })
 })

@@ -11,22 +11,25 @@ import { HttpViolation } from './violation.ts'
 
 export interface RequestHead {
   method: string
-  /** As received: origin-form, absolute-form, authority-form (CONNECT) or `*` (OPTIONS). */
+  /**
+   * The request target as received: origin-form, absolute-form, authority-form (CONNECT) or `*`
+   * (OPTIONS).
+   */
   target: string
   minorVersion: 0 | 1
   headers: RawHeaders
-  /** The raw header lines of a parsed head, which make serializing it again cheaper. */
+  /** The header lines as received, kept to speed up re-serialization. */
   lines?: ReceivedLines | undefined
 }
 
 export interface ResponseHead {
-  /** 100 to 999. */
+  /** The status code, from 100 to 999. */
   status: number
   /** The reason phrase, which is often empty and carries no meaning. */
   reason: string
   minorVersion: 0 | 1
   headers: RawHeaders
-  /** The raw header lines of a parsed head, which make serializing it again cheaper. */
+  /** The header lines as received, kept to speed up re-serialization. */
   lines?: ReceivedLines | undefined
 }
 

@@ -66,7 +66,7 @@ test('HeadReader: returns the bytes after a head as a view into the chunk', () =
   expect(progress.kind === 'head' && progress.rest.buffer).toBe(chunk.buffer)
 })
 
-test('HeadReader: copies a partial head, so that the chunk may be overwritten', () => {
+test('HeadReader: copies a partial head, so the caller can reuse the input buffer', () => {
   const reader = new HeadReader(100, decodeLatin1)
   const chunk = bytesOf('HTTP/1.1 200')
   reader.push(chunk)

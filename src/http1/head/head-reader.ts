@@ -68,7 +68,7 @@ export class HeadReader {
     this.ended = false
   }
 
-  /** `end` is the index at which the empty line begins. */
+  /** Decodes a complete head. `end` is the index of the empty line that terminates it. */
   private completeHead(bytes: Uint8Array, end: number, rest: Uint8Array): HeadProgress {
     const text = this.decodeLatin1(bytes, 0, end)
     this.ended = true

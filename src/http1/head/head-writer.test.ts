@@ -11,7 +11,7 @@ const response = (part: object) => formatResponseHead({ ...RESPONSE, headers: ['
 test('head writers: serialize a head, including the terminating empty line', () => {
   expect(request({})).toBe('GET / HTTP/1.1\r\nHost: a\r\n\r\n')
   expect(response({})).toBe('HTTP/1.1 200 \r\nA: \r\n\r\n')
-  expect(response({ minorVersion: 0, reason: 'OK', fields: [] })).toBe('HTTP/1.0 200 OK\r\n\r\n')
+  expect(response({ minorVersion: 0, reason: 'OK', headers: [] })).toBe('HTTP/1.0 200 OK\r\n\r\n')
 })
 
 // A character beyond latin1 would lose its upper byte: U+010A would become a line feed.
@@ -20,8 +20,8 @@ test.each(['a\r\nb', 'a\nb', 'a\rb', 'a\0b', '\x7f', '\u010a', '\u{1f600}'])(
   (bad) => {
     expect(() => request({ method: bad })).toThrow('token')
     expect(() => request({ target: bad })).toThrow('target')
-    expect(() => request({ fields: [bad, 'a'] })).toThrow('name')
-    expect(() => request({ fields: ['a', bad] })).toThrow('value')
+    expect(() => request({ headers: [bad, 'a'] })).toThrow('name')
+    expect(() => request({ headers: ['a', bad] })).toThrow('value')
     expect(() => response({ reason: bad })).toThrow('reason')
     expect(() => formatLastChunk(['a', bad])).toThrow('value')
   },
@@ -30,8 +30,8 @@ test.each(['a\r\nb', 'a\nb', 'a\rb', 'a\0b', '\x7f', '\u010a', '\u{1f600}'])(
 test('formatRequestHead: throws on an empty or malformed method, target or header name', () => {
   expect(() => request({ method: '' })).toThrow('method')
   expect(() => request({ target: '' })).toThrow('target')
-  expect(() => request({ fields: ['', 'a'] })).toThrow('name')
-  expect(() => request({ fields: ['a:', 'a'] })).toThrow('name')
+  expect(() => request({ headers: ['', 'a'] })).toThrow('name')
+  expect(() => request({ headers: ['a:', 'a'] })).toThrow('name')
   expect(() => request({ target: '/ b' })).toThrow('target')
 })
 
@@ -39,13 +39,13 @@ test.each([99, 1_000, 200.5, Number.NaN])('formatResponseHead: throws on status 
   expect(() => response({ status })).toThrow('status')
 })
 
-test('chunked encoder: writes the size before a chunk and the trailers after the last one', () => {
+test('chunked encoder: writes the size before each chunk and the trailers after the last chunk', () => {
   expect(formatChunkSize(31)).toBe('1f\r\n')
   expect(formatLastChunk([])).toBe('0\r\n\r\n')
   expect(formatLastChunk(['X-Sum', '1'])).toBe('0\r\nX-Sum: 1\r\n\r\n')
 })
 
 test('formatChunkSize: throws on an empty chunk, which would terminate the body', () => {
-  expect(() => formatChunkSize(0)).toThrow('bytes')
-  expect(() => formatChunkSize(1.5)).toThrow('bytes')
+  expect(() => formatChunkSize(0)).toThrow('a chunk must not be empty')
+  expect(() => formatChunkSize(1.5)).toThrow('a chunk must not be empty')
 })

@@ -5,7 +5,7 @@
 const VIOLATIONS = {
   'head-too-large': {
     text: 'the message head is too large',
-    meaning: 'The limit was reached before the end of the head.',
+    meaning: 'The size limit was reached before the end of the headers.',
   },
   'too-many-fields': {
     text: 'the message has too many header fields',
@@ -26,7 +26,7 @@ const VIOLATIONS = {
   },
   'bad-status-line': {
     text: 'the status line is malformed',
-    meaning: 'RFC 9112 §4: version SP three digits, then nothing or SP reason.',
+    meaning: 'RFC 9112 §4: the line must be version SP status code, optionally followed by SP reason.',
   },
   'bad-version': {
     text: 'the HTTP version is neither 1.0 nor 1.1',
@@ -34,11 +34,11 @@ const VIOLATIONS = {
   },
   'bad-field-name': {
     text: 'a header field name is malformed',
-    meaning: 'RFC 9112 §5.1: a token, then a colon. A space between them can hide a field.',
+    meaning: 'RFC 9112 §5.1: whitespace before the colon could hide a header from another parser.',
   },
   'folded-line': {
     text: 'a header field is folded over several lines',
-    meaning: 'RFC 9112 §5.2: obsolete, and often used to hide a field from one of two parsers.',
+    meaning: 'RFC 9112 §5.2: line folding is obsolete, and is often used for request smuggling.',
   },
   'bad-host': {
     text: 'the request does not have exactly one Host field',
@@ -52,11 +52,11 @@ const VIOLATIONS = {
   },
   'bad-transfer-encoding': {
     text: 'the Transfer-Encoding is not exactly "chunked"',
-    meaning: 'RFC 9112 §6.1: rejects other codings, duplicates, and use in an HTTP/1.0 request.',
+    meaning: 'RFC 9112 §6.1: other codings, duplicates, and use in HTTP/1.0 requests are rejected.',
   },
   'two-framings': {
     text: 'Transfer-Encoding and Content-Length exclude each other',
-    meaning: 'RFC 9112 §6.3: two parsers may use different ones, which allows request smuggling.',
+    meaning: 'RFC 9112 §6.3: parsers may disagree on which header wins, allowing request smuggling.',
   },
   'connect-body': {
     text: 'a CONNECT request cannot have a body',
@@ -64,7 +64,7 @@ const VIOLATIONS = {
   },
   'bad-chunk': {
     text: 'a chunk of the body is malformed',
-    meaning: 'RFC 9112 §7.1: hexadecimal size, well-formed extensions, CRLF, data, CRLF.',
+    meaning: 'RFC 9112 §7.1: a chunk must be a hex size, optional extensions, CRLF, data and CRLF.',
   },
   'chunk-line-too-long': {
     text: 'a chunk size line is too long',
@@ -72,11 +72,11 @@ const VIOLATIONS = {
   },
   'trailers-too-large': {
     text: 'the trailer section is too large',
-    meaning: 'The limit was reached before the end of the trailers.',
+    meaning: 'The size limit was reached before the end of the trailers.',
   },
   'too-many-informational': {
     text: 'too many interim responses precede the final one',
-    meaning: 'RFC 9110 §15.2 allows any number, so a limit is needed to stop an endless series.',
+    meaning: 'RFC 9110 §15.2 allows any number of 1xx responses, so Piko enforces its own limit.',
   },
   'no-switch': {
     text: 'the service did not switch to the protocol of the request',

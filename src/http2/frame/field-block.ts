@@ -1,12 +1,12 @@
 import { Flag, type Frame } from './frame.ts'
 
-/** A block may use this many frames, plus one for each KiB that it contains. */
+/** A header block may span this many frames, plus one per KiB of its size. */
 const FREE_FRAMES = 16
 const BYTES_PER_FRAME = 1_024
 
 /**
- * A block this many times over `bytesMax` (at least 256 KiB) is treated as an attack. Browsers
- * store less than 1 MiB of cookies per site.
+ * A header block that exceeds `bytesMax` (at least 256 KiB) by this factor is treated as an attack.
+ * Browsers store less than 1 MiB of cookies per site.
  */
 const ABUSIVE_SIZE_FACTOR = 8
 
@@ -30,7 +30,7 @@ export class FieldBlock {
     return this.length > this.bytesMax
   }
 
-  /** Whether the block is too large to be an accident. */
+  /** Whether the header block is so far over the size limit that it is treated as an attack. */
   get isAbusivelyLarge(): boolean {
     return this.length > ABUSIVE_SIZE_FACTOR * this.bytesMax
   }
@@ -40,7 +40,7 @@ export class FieldBlock {
     return this.frameCount > FREE_FRAMES + this.length / BYTES_PER_FRAME
   }
 
-  /** Copies the fragment, because a view would retain the whole read buffer. */
+  /** Appends a copy of the fragment. A view would retain the whole read buffer. */
   add(fragment: Uint8Array): void {
     this.frameCount += 1
     this.length += fragment.length

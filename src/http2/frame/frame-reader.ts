@@ -64,7 +64,10 @@ export class FrameReader {
     return isHeaders ? readUint31(this.header, 5) : undefined
   }
 
-  /** Before pushing again, call `next` until it returns undefined, or call `takeRest`. */
+  /**
+   * Sets the next chunk to parse. The previous chunk must first be consumed with `next` or
+   * `takeRest`.
+   */
   push(chunk: Uint8Array): void {
     this.chunk = chunk
     this.at = 0

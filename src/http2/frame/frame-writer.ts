@@ -3,8 +3,8 @@ import { Flag, FrameType, HEADER_BYTES, NO_BYTES, PAYLOAD_BYTES_MAX, writeUint32
 /** The transport of a connection. */
 export interface Output {
   /**
-   * Accepts bytes for the peer. They are immutable, so they can be batched until the end of the
-   * event-loop iteration. The only call allowed from inside `write` is `setCongested(true)`.
+   * Sends bytes to the peer. The bytes are immutable, so they can be batched until the end of the
+   * event-loop iteration. The only connection method that `write` may call is `setCongested(true)`.
    */
   write(bytes: Uint8Array): void
 }
@@ -17,7 +17,10 @@ const FRAME_MEMORY_BYTES = 256
 
 /** Writes frames (RFC 9113 §6). No payload is copied. */
 export class FrameWriter {
-  /** Cumulative memory of all frames written that flow control does not limit (all except DATA). */
+  /**
+   * Estimated total memory of all non-DATA frames written so far. Flow control does not limit these
+   * frames.
+   */
   controlBytes = 0
   private output: Output | undefined
   private slab = NO_BYTES
@@ -62,7 +65,10 @@ export class FrameWriter {
     this.writeFrame(FrameType.settings, Flag.ack, 0, NO_BYTES)
   }
 
-  /** Takes the payload as two numbers, so that an ACK does not retain the read buffer. */
+  /**
+   * Writes a PING. The payload is passed as two integers, so that a queued ACK does not retain the
+   * read buffer.
+   */
   ping(high: number, low: number, isAck: boolean): void {
     this.writeFrame(FrameType.ping, isAck ? Flag.ack : 0, 0, this.encodeUint32s(high, low))
   }

@@ -8,7 +8,7 @@ export const HEADER_BYTES = 9
 /** Maximum payload size in both directions: the lowest limit that a peer may advertise (§4.2). */
 export const PAYLOAD_BYTES_MAX = 16_384
 
-/** The largest stream id, and the largest window. */
+/** The maximum stream ID and the maximum flow-control window size. */
 export const UINT31_MAX = 0x7f_ff_ff_ff
 
 /** The client connection preface (§3.4). */
@@ -16,7 +16,7 @@ export const PREFACE = Uint8Array.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', (c) =
 
 export const NO_BYTES = new Uint8Array(0)
 
-/** §6 */
+/** Frame type codes (RFC 9113 §6). */
 export const FrameType = {
   data: 0,
   headers: 1,
@@ -79,7 +79,7 @@ export function readUint32(bytes: Uint8Array, at: number): number {
   return readUint16(bytes, at) * 0x1_00_00 + readUint16(bytes, at + 2)
 }
 
-/** Ignores the reserved bit. */
+/** Reads a 31-bit integer, ignoring the reserved high bit. */
 export function readUint31(bytes: Uint8Array, at: number): number {
   return readUint32(bytes, at) & UINT31_MAX
 }

@@ -8,7 +8,7 @@ import {
   writeUint32,
 } from './frame.ts'
 
-/** RFC 9113 §6.5.2, RFC 8441 §3 */
+/** SETTINGS parameter identifiers (RFC 9113 §6.5.2, RFC 8441 §3). */
 export const Setting = {
   headerTableSize: 1,
   enablePush: 2,
@@ -36,7 +36,9 @@ export interface PeerSettings {
   readonly lowestTableBytes: number
   readonly streamsMax: number
   readonly windowBytes: number
-  /** Advisory only: the peer may reject a larger head. */
+  /**
+   * The peer's SETTINGS_MAX_HEADER_LIST_SIZE. It is advisory: the peer may reject larger headers.
+   */
   readonly headBytesMax: number
   readonly allowsExtendedConnect: boolean
 }

@@ -2,7 +2,7 @@ import { BAD_PADDING, decodedBytesMax, decodeHuffman, CONTAINS_EOS } from './huf
 import { latin1 } from './latin1.ts'
 import { HUFFMAN_STRING, type Representation, matchesRepresentation } from './representation.ts'
 
-/** RFC 7541 §5.1 requires limits on integers. These limits fit any SETTINGS value. */
+/** The largest integer accepted, as RFC 7541 §5.1 requires a limit. Any SETTINGS value fits. */
 const INTEGER_MAX = 0xff_ff_ff_ff
 const CONTINUATION_BYTES_MAX = 5
 
@@ -39,7 +39,7 @@ export class BlockReader {
     return !this.isAtEnd && matchesRepresentation(this.#block[this.#at] as number, representation)
   }
 
-  /** §5.1 */
+  /** Reads a prefix-encoded integer (RFC 7541 §5.1). */
   integer({ prefixMask }: Representation): number {
     let value = this.#byte() & prefixMask
     if (value < prefixMask) return value
@@ -54,8 +54,8 @@ export class BlockReader {
   }
 
   /**
-   * Reads a string (§5.2). One longer than `bytesMax` is validated and skipped, returning
-   * undefined.
+   * Reads a string (RFC 7541 §5.2). If it is longer than `bytesMax`, validates and skips it, and
+   * returns undefined.
    */
   string(bytesMax: number): string | undefined {
     const isHuffman = this.isAt(HUFFMAN_STRING)

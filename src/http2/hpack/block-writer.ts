@@ -21,7 +21,7 @@ export class BlockWriter {
     this.#bytes = bytesMax > SCRATCH.length ? new Uint8Array(bytesMax) : SCRATCH
   }
 
-  /** §5.1 */
+  /** Writes a prefix-encoded integer (RFC 7541 §5.1). */
   integer({ pattern, prefixMask }: Representation, value: number): void {
     this.#bytes[this.#at++] = pattern | Math.min(value, prefixMask)
     if (value < prefixMask) return
@@ -100,9 +100,9 @@ function huffmanBytes(text: string): number {
 }
 
 /**
- * `allCodes` is the bitwise OR of a string's character codes. Without this check, U+010A would be
- * truncated to a line feed.
+ * Asserts that a string is latin1, given the bitwise OR of its character codes. Without this check,
+ * U+010A would be truncated to a line feed.
  */
 function assertLatin1(allCodes: number): void {
-  assert(allCodes <= 0xff, 'a header field is not latin1')
+  assert(allCodes <= 0xff, 'header names and values must be latin1')
 }

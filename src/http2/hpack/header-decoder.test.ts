@@ -19,17 +19,17 @@ function decoding(tableBytes = 4096) {
 }
 
 const ERRORS = [
-  ['§2.3.3 an index behind the tables', 'be', 'no table has index 62'],
-  ['§2.3.3 a name behind the tables', '7e 00', 'no table has index 62'],
-  ['§2.3.3 a never indexed name behind the tables', '1f2f 00', 'no table has index 62'],
-  ['§4.2 a size update behind a field', '82 20', 'a table size update follows a field'],
+  ['§2.3.3 an index out of range', 'be', 'no table has index 62'],
+  ['§2.3.3 a name index out of range', '7e 00', 'no table has index 62'],
+  ['§2.3.3 a never-indexed name out of range', '1f2f 00', 'no table has index 62'],
+  ['§4.2 a size update after a field', '82 20', 'a table size update follows a field'],
   ['§5.1 the largest integer as an index', 'ff 80ffffff0f', 'no table has index 4294967295'],
   ['§5.1 an integer beyond 32 bits', 'ff 81ffffff0f', 'an integer is too large'],
   ['§5.1 an integer with too many zeros', '0f 808080808000 00', 'an integer is too large'],
-  ['§5.1 a cut integer', 'ff 80', 'the block ends within a field'],
+  ['§5.1 a truncated integer', 'ff 80', 'the block ends within a field'],
   ['§5.2 a missing name', '40', 'the block ends within a field'],
   ['§5.2 a missing value', '41', 'the block ends within a field'],
-  ['§5.2 a cut string', '01 02 61', 'the block ends within a string'],
+  ['§5.2 a truncated string', '01 02 61', 'the block ends within a string'],
   ['§5.2 a string of 4 GB', '01 ff80ffffff0f', 'the block ends within a string'],
   ['§5.2 a padding of 8 bits', '01 82 f8ff', 'a Huffman string has invalid padding'],
   ['§5.2 a padding with a zero', '01 81 1e', 'a Huffman string has invalid padding'],
@@ -59,14 +59,14 @@ test.each([
   ['two size updates', '20 3fe11f 82', [':method', 'GET']],
   ['empty strings', '00 00 80', ['', '']],
   ['a padding of 7 bits', '01 84 18c631ff', [':authority', 'aaaaa']],
-  ['an integer with needless zeros', '0f 8080808000 00', ['accept-charset', '']],
+  ['an integer with redundant zeros', '0f 8080808000 00', ['accept-charset', '']],
   ['repeated fields', `${ADD_AB} ${ADD_AB} bf`, ['a', 'b', 'a', 'b', 'a', 'b']],
   ['bytes that HTTP forbids', '00 0141 04 000d80ff', ['A', '\0\r\u0080\u00FF']],
 ])('HeaderDecoder: accepts %s', (_, block, fields) => {
   expect(decoding()(block)).toEqual(list(...fields))
 })
 
-test('HeaderDecoder: an exactly full table keeps its entries, and one that is a byte smaller evicts the oldest', () => {
+test('HeaderDecoder: a dynamic table that fits exactly keeps its entries, and a table one byte smaller evicts the oldest', () => {
   expect(decoding(68)(`${ADD_AB} ${ADD_CD} bf`)).toEqual(list('a', 'b', 'c', 'd', 'a', 'b'))
   expect(decoding(67)(`${ADD_AB} ${ADD_CD} bf`).kind).toBe('broken')
 })
@@ -85,7 +85,7 @@ test('HeaderDecoder: an entry may take its name from the entry that it evicts (�
 test.each([
   [65_536, list('a', 'xy')],
   [0, TOO_LARGE],
-])('HeaderDecoder: an oversized entry empties the table, list limit %d', (listBytesMax, result) => {
+])('HeaderDecoder: an oversized entry empties the dynamic table (header list limit %d)', (listBytesMax, result) => {
   const decode = decoding(34)
   decode(ADD_AB)
   expect(decode('7e 027879', { listBytesMax })).toEqual(result)
@@ -105,7 +105,7 @@ test.each([
   },
 )
 
-test('HeaderDecoder: the table stays in sync after a limit is exceeded', () => {
+test('HeaderDecoder: the dynamic table stays in sync after a header list exceeds a limit', () => {
   const decode = decoding()
   expect(decode(`82 ${ADD_AB} 00 0178 0178 ${ADD_CD}`, { fieldsMax: 1 })).toEqual(TOO_LARGE)
   expect(decode('be bf')).toEqual(list('c', 'd', 'a', 'b'))

@@ -6,7 +6,10 @@ import { INCREMENTAL, INDEXED, NOT_INDEXED, SIZE_UPDATE } from './representation
 export type DecodeResult =
   /** Alternating names and values as latin1, in block order. They are not validated. */
   | { kind: 'fields'; fields: string[] }
-  /** The list exceeds a limit. The table is still in sync, so the connection remains usable. */
+  /**
+   * The header list exceeds a limit. The HPACK table is still in sync, so the connection remains
+   * usable.
+   */
   | { kind: 'too-large' }
   /** A COMPRESSION_ERROR (RFC 9113 §4.3). The table is corrupt, so all later blocks fail too. */
   | { kind: 'broken'; reason: string }
@@ -46,7 +49,7 @@ export class HeaderDecoder {
     return fields === undefined ? { kind: 'too-large' } : { kind: 'fields', fields }
   }
 
-  /** §6.3 */
+  /** Reads a dynamic table size update (RFC 7541 §6.3). */
   #readSizeUpdate(reader: BlockReader): void {
     const bytes = reader.integer(SIZE_UPDATE)
     if (bytes <= this.#tableBytesMax) this.#table.resize(bytes)
@@ -87,7 +90,7 @@ export class HeaderDecoder {
       reader.fail('a table size update follows a field')
       return undefined
     }
-    // NEVER_INDEXED has the same prefix.
+    // This also handles NEVER_INDEXED literals, which have the same prefix length.
     return this.#readLiteral(reader, reader.integer(NOT_INDEXED), remainingBytes)
   }
 
@@ -100,7 +103,7 @@ export class HeaderDecoder {
     return name === undefined || value === undefined ? undefined : createEntry(name, value)
   }
 
-  /** §2.3.3 */
+  /** Looks up an index in the static and dynamic tables (RFC 7541 §2.3.3). */
   #lookUp(reader: BlockReader, index: number): Entry | undefined {
     const entry = this.#table.at(index)
     if (entry === undefined) reader.fail(`no table has index ${index}`)

@@ -55,7 +55,7 @@ test('HeaderEncoder: a static table field encodes to one byte', () => {
   }
 })
 
-test('HeaderEncoder: a new value references its name in the dynamic table', () => {
+test('HeaderEncoder: a known header name with a new value is encoded as a dynamic table name reference', () => {
   expect(hexOf(new HeaderEncoder().encode(['a', 'b', 'a', 'c']))).toBe('40016101627e0163')
 })
 
@@ -66,14 +66,14 @@ test.each([
   [[30, 10], '2a'],
   [[20, 10, 30], '2a3e'],
   [[0, 65_536], '203fe11f'],
-])('HeaderEncoder: the sizes %j are signalled once as "%s" (§4.2)', (sizes, updates) => {
+])('HeaderEncoder: the table size changes %j are signalled once, as "%s" (§4.2)', (sizes, updates) => {
   const encoder = new HeaderEncoder()
   for (const bytes of sizes) encoder.setTableBytesMax(bytes)
   expect(hexOf(encoder.encode([':method', 'GET']))).toBe(`${updates}82`)
   expect(hexOf(encoder.encode([':method', 'GET']))).toBe('82')
 })
 
-test('HeaderEncoder: encoding a block does not overwrite the previous one', () => {
+test('HeaderEncoder: encoding a header block does not overwrite the previously returned block', () => {
   const encoder = new HeaderEncoder()
   const first = encoder.encode([':method', 'GET'])
   encoder.encode([':method', 'POST'])

@@ -9,7 +9,10 @@ import { findStaticIndex } from './static-table.ts'
 /** The initial table size (RFC 9113 §6.5.2). The encoder's table never grows beyond it. */
 const TABLE_BYTES_MAX = 4_096
 
-/** The largest fraction of the table that one field may use. More would evict nearly everything. */
+/**
+ * The largest fraction of the dynamic table that one header may use. A larger entry would evict
+ * almost all others.
+ */
 const ENTRY_FRACTION_MAX = 0.75
 
 /**
@@ -20,19 +23,21 @@ export class HeaderEncoder {
   readonly #table = new HeaderTable(TABLE_BYTES_MAX)
   /** The table size that takes effect with the next block. */
   #nextBytes = TABLE_BYTES_MAX
-  /** The smallest size that was set since the last block, or TABLE_BYTES_MAX. */
+  /** The smallest table size set since the last header block, or TABLE_BYTES_MAX. */
   #smallestBytes = TABLE_BYTES_MAX
 
-  /** Call for each SETTINGS_HEADER_TABLE_SIZE from the peer, before acknowledging it. */
+  /**
+   * Applies the peer's SETTINGS_HEADER_TABLE_SIZE. Call for each value, before acknowledging it.
+   */
   setTableBytesMax(bytes: number): void {
     assert(Number.isInteger(bytes) && bytes >= 0, 'the table size must be a non-negative integer')
     this.#nextBytes = Math.min(bytes, TABLE_BYTES_MAX)
     this.#smallestBytes = Math.min(this.#smallestBytes, this.#nextBytes)
   }
 
-  /** `fields` holds alternating lowercase names and values, as latin1. */
+  /** Encodes a header block. `fields` holds alternating lowercase names and values, as latin1. */
   encode(fields: readonly string[]): Uint8Array {
-    assert(fields.length % 2 === 0, 'a header field has no value')
+    assert(fields.length % 2 === 0, 'each header name must be followed by a value')
     const writer = new BlockWriter(blockBytesMax(fields))
     this.#writeSizeUpdates(writer)
     for (let at = 0; at < fields.length; at += 2) {
@@ -41,7 +46,10 @@ export class HeaderEncoder {
     return writer.finish()
   }
 
-  /** §4.2: the smallest size since the last block, then the final one. */
+  /**
+   * Writes pending table size updates: the smallest size since the last block, then the final size
+   * (RFC 7541 §4.2).
+   */
   #writeSizeUpdates(writer: BlockWriter): void {
     if (this.#smallestBytes < this.#nextBytes) this.#resize(writer, this.#smallestBytes)
     if (this.#nextBytes !== this.#table.bytesMax) this.#resize(writer, this.#nextBytes)
@@ -53,7 +61,7 @@ export class HeaderEncoder {
     this.#table.resize(bytes)
   }
 
-  /** §6.1, §6.2 */
+  /** Writes one header as an index or a literal (RFC 7541 §6.1, §6.2). */
   #writeField(writer: BlockWriter, name: string, value: string): void {
     const { staticIndex, literal } = chooseIndexing(name, value)
     let index = 0
@@ -69,8 +77,8 @@ export class HeaderEncoder {
     const nameIndex = staticIndex === 0 ? this.#table.indexOfName(name) : staticIndex
     writer.integer(representation, nameIndex)
     if (nameIndex === 0) writer.string(name)
-    // Credentials are long, random and sent with every request: Huffman costs much and saves
-    // little.
+    // Skip Huffman coding for credentials. They are long, random and sent with every request, so
+    // compressing them is expensive and saves little.
     if (representation === NEVER_INDEXED) writer.plainString(value)
     else writer.string(value)
     if (representation !== INCREMENTAL) return

@@ -52,13 +52,16 @@ export class HeaderTable {
     return 0
   }
 
-  /** §4.3 */
+  /** Sets the maximum table size, evicting entries as needed (RFC 7541 §4.3). */
   resize(bytesMax: number): void {
     this.#bytesMax = bytesMax
     this.#evictDownTo(bytesMax)
   }
 
-  /** Adding an entry larger than the table empties the table; this is not an error (§4.4). */
+  /**
+   * Adds an entry. An entry larger than the table empties the table, which is not an error (RFC
+   * 7541 §4.4).
+   */
   add(entry: Entry): void {
     this.#evictDownTo(this.#bytesMax - entry.bytes)
     if (entry.bytes > this.#bytesMax) return
@@ -72,7 +75,7 @@ export class HeaderTable {
     this.#evictDownTo(0)
   }
 
-  /** The newest entry has age 0. */
+  /** Returns a dynamic table entry by age, where 0 is the newest. */
   #dynamic(age: number): Entry {
     return this.#ring[(this.#oldest + this.#count - 1 - age) & (this.#ring.length - 1)] as Entry
   }

@@ -69,7 +69,10 @@ function fillTables(): void {
   }
 }
 
-/** `tree[state * 2 + bit]` is the next state, or `~symbol`, which is negative. */
+/**
+ * Builds the Huffman tree. `tree[state * 2 + bit]` is the next state, or `~symbol` (negative) for a
+ * leaf.
+ */
 function buildCodeTree(): Int16Array {
   const tree = new Int16Array(AFTER_EOS * 2)
   let states = 1

@@ -9,12 +9,15 @@ export interface Indexing {
 }
 
 /**
- * An attacker who can add fields to a connection and observe block sizes can test guesses of values
- * in the dynamic table (RFC 7541 §7.1), so these fields are never indexed.
+ * Sensitive headers, which are never indexed. An attacker who can inject headers and observe block
+ * sizes could otherwise guess values in the dynamic table (RFC 7541 §7.1).
  */
 const CREDENTIALS = ['authorization', 'proxy-authorization', 'x-piko-authorization', 'set-cookie']
 
-/** Shorter cookies could be guessed (§7.1.3). Longer ones make up most of a browser request. */
+/**
+ * Minimum length for a cookie to be indexed. Shorter cookies could be guessed (RFC 7541 §7.1.3).
+ * Longer cookies are worth indexing, since they make up most of a browser request.
+ */
 const INDEXED_COOKIE_BYTES_MIN = 20
 
 /** Values of these fields rarely repeat, so indexing them would only evict useful entries. */

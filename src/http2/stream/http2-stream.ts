@@ -22,10 +22,11 @@ export interface StreamHost extends SenderHost, WindowHost {
   readonly isServer: boolean
   /** The initial size of a stream's send window. */
   readonly peerWindowBytes: number
-  /** The timestamp that the connection's owner passed in most recently. */
+  /** The most recent timestamp passed to the connection. */
   readonly nowMs: number
   /**
-   * Adjusts the count of buffered bytes. An increase may evict any stream, including the caller.
+   * Adjusts the connection's count of buffered bytes. An increase may reset any stream, including
+   * the calling stream.
    */
   hold(byteCount: number): void
   /** Removes a closed stream. Called before the stream's handler is notified. */
@@ -37,8 +38,8 @@ export interface StreamHost extends SenderHost, WindowHost {
 const NO_TRAILERS: Readonly<RawHeaders> = []
 
 /**
- * While the consumer is lagging, at most this many payloads smaller than SMALL_BYTES are delivered
- * individually. Further ones are coalesced.
+ * The maximum number of small payloads (below SMALL_BYTES) delivered individually to a slow reader.
+ * Further small payloads are coalesced.
  */
 const SMALL_CHUNKS_MAX = 256
 const SMALL_BYTES = 256
@@ -97,7 +98,7 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
     return this.sender.queuedBytes
   }
 
-  /** Whether incoming data has somewhere to go: a handler, or being discarded. */
+  /** Whether incoming data will be either delivered to a handler or discarded. */
   get isHandled(): boolean {
     return this.handler !== undefined || this.isFinished || this.isClosed
   }
@@ -109,7 +110,7 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   respond({ status, headers }: ResponseHead, isLast: boolean): void {
     if (this.isClosed) return
     assert(!this.hasSentHead, 'the final response head was already sent')
-    assert(status >= 200 || (status !== 101 && !isLast), 'a 1xx must not be 101 or end the stream')
+    assert(status >= 200 || (status !== 101 && !isLast), 'a 1xx response must not be a 101 and must not end the stream')
     this.hasSentHead = status >= 200
     this.isTunnel = this.opensTunnel(status)
     this.host.sendHeaders(this.id, appendHeaders([':status', String(status)], headers), isLast)
@@ -224,8 +225,8 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
   }
 
   evict(limit: 'own' | 'budget'): void {
-    const name = limit === 'own' ? 'the limit of a connection' : 'limits.max_buffered_bytes'
-    const detail = `unread bytes exceed ${name}`
+    const name = limit === 'own' ? 'the per-connection limit' : 'limits.max_buffered_bytes'
+    const detail = `buffered bytes exceed ${name}`
     this.abort({ kind: 'held-too-much', code: ErrorCode.enhanceYourCalm, detail })
   }
 
@@ -255,7 +256,8 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
     if (status >= 200) {
       const length = parseContentLength(head.headers)
       if (length instanceof Malformed) return malformed(length.rule)
-      // RFC 9110 §6.4.1, §9.3.6
+      // CONNECT tunnels and responses to HEAD, 204 and 304 have no content (RFC 9110 §6.4.1,
+      // §9.3.6).
       this.isTunnel = this.opensTunnel(status)
       const isEmpty = this.method === 'HEAD' || status === 204 || status === 304
       if (!this.isTunnel) this.expectedBytes = isEmpty ? 0 : length
@@ -314,13 +316,13 @@ export class Http2Stream implements Stream, SenderHandler, BufferHolder {
 
   private transition(event: StreamEvent): void {
     const state = STATES[this.state][event]
-    assert(state !== 'never', 'a stream follows the table of states')
+    assert(state !== 'never', 'invalid stream state transition')
     this.state = state
   }
 
   /**
-   * Notifies the handler of the close. The stream stays in the set until then, so that the
-   * connection's close event always comes last.
+   * Calls the handler's `closed` callback. The stream stays registered until now, so that the
+   * connection's close event always fires last.
    */
   private notifyClosed(): void {
     if (this.isCloseNotified) return

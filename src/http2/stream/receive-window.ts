@@ -44,7 +44,10 @@ export class ReceiveWindow {
     return this.availableBytes >= 0
   }
 
-  /** Records that bytes were consumed. Returns the credit to send now, usually 0. */
+  /**
+   * Records that bytes were consumed. Returns the WINDOW_UPDATE increment to send, or 0 if none is
+   * due.
+   */
   consume(byteCount: number): number {
     this.pendingCredit += byteCount
     if (this.pendingCredit * 2 < this.sizeBytes) return 0
@@ -63,7 +66,10 @@ export class ReceiveWindow {
     this.sizeBytes = windowBytes
   }
 
-  /** Samples throughput over a full window, so that the pauses of a bursty reader are included. */
+  /**
+   * Returns how much to grow or shrink the window. Throughput is sampled over a full window, so
+   * that a bursty reader's pauses are included.
+   */
   private computeGrowth(consumedBytes: number): number {
     const { host, sizeBytes, sampleStartMs } = this
     const { windowBytes: bytesMin, windowBytesMax: bytesMax } = host.config

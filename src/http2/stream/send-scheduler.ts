@@ -2,7 +2,7 @@ import { DEFAULT_WINDOW_BYTES } from '../frame/settings.ts'
 
 /** A stream that has queued data and an open send window. */
 export interface Sender {
-  /** Sends one frame, and enqueues itself again if it can send more. */
+  /** Sends one frame. The stream re-enqueues itself if it can send more. */
   sendNextFrame(): void
 }
 

@@ -19,13 +19,13 @@ export interface SenderHost {
 export interface SenderHandler {
   readonly id: number
   drained(): void
-  /** END_STREAM was sent. */
+  /** Called after END_STREAM has been sent. */
   sentEnd(): void
 }
 
 /**
- * A frame that the window truncates below this size does not entitle the peer to a WINDOW_UPDATE,
- * since the peer may be running a data dribble attack.
+ * Protects against the data dribble attack: if the peer's window limits a DATA frame to less than
+ * this size, the resulting WINDOW_UPDATEs count against the flood limit.
  */
 const DRIBBLE_BYTES = 256
 
@@ -34,9 +34,12 @@ export class StreamSender implements Sender {
   private readonly host: SenderHost
   private readonly stream: SenderHandler
   private readonly queue = new ByteQueue()
-  /** Can go negative if the peer lowers SETTINGS_INITIAL_WINDOW_SIZE (RFC 9113 §6.9.2). */
+  /**
+   * The stream's send window. It can go negative if the peer lowers SETTINGS_INITIAL_WINDOW_SIZE
+   * (RFC 9113 §6.9.2).
+   */
   private windowBytes: number
-  /** Set once `end` has been called. Empty if there are no trailers. */
+  /** The trailers to send, which may be empty. Undefined until `end` is called. */
   private trailers: RawHeaders | undefined
   private needsDrain = false
   /** When data was first queued or last sent. */
@@ -53,7 +56,7 @@ export class StreamSender implements Sender {
   }
 
   write(bytes: Uint8Array): boolean {
-    assert(this.trailers === undefined, 'write() after end()')
+    assert(this.trailers === undefined, 'write() was called after end()')
     if (this.queuedBytes === 0 && bytes.length === 0) return true
     if (this.canSendNow(bytes)) {
       this.send(bytes, false)
@@ -86,8 +89,8 @@ export class StreamSender implements Sender {
   }
 
   /**
-   * How long queued data has made no progress. Waiting for other streams does not count, as long as
-   * the connection is making progress.
+   * Returns how long the stream's queued data has been stalled. Time spent waiting behind other
+   * streams does not count while the connection is making progress.
    */
   stalledMs(nowMs: number): number {
     if (this.queuedBytes === 0) return 0

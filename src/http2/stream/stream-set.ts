@@ -17,8 +17,8 @@ import { type ClosedState, ClosedStreams, type StreamState } from './stream-stat
 
 export interface StreamSetHost extends Output {
   /**
-   * The current time on the same clock as `nowMs`, for calls made through a stream. Defaults to the
-   * most recent `nowMs`.
+   * Returns the current time, for operations started by a stream's user. Must use the same clock as
+   * `nowMs`. Defaults to the most recent `nowMs`.
    */
   clockMs?(): number
 }
@@ -111,7 +111,7 @@ export class StreamSet implements StreamHost, BufferHolderSet {
     if (writeStallTimeoutMs === 0 || this.size === 0) return
     for (const stream of this.members()) {
       if (stream.sender.stalledMs(this.nowMs) < writeStallTimeoutMs) continue
-      stream.abort({ kind: 'stalled', code: ErrorCode.cancel, detail: 'the peer takes no bytes' })
+      stream.abort({ kind: 'stalled', code: ErrorCode.cancel, detail: 'write timeout: the peer is not reading' })
     }
   }
 

@@ -11,11 +11,14 @@ export type StreamState = 'idle' | 'open' | 'localEnded' | 'peerEnded' | ClosedS
 export type ClosedState =
   | 'ended'
   | 'resetByPeer'
-  /** We reset, refused or lost the stream. The peer's frames may still be in flight. */
+  /**
+   * The stream was reset or refused locally, or its connection was lost. Frames from the peer may
+   * still be in flight.
+   */
   | 'resetLocally'
   /** The client skipped this ID by using a higher one (§5.1.1). */
   | 'skipped'
-  /** Closed so long ago that the cause is no longer known. */
+  /** The stream closed long ago, and its state has been evicted from the cache. */
   | 'forgotten'
 
 /** The frames that a peer can send on a stream. */
@@ -34,7 +37,10 @@ export type Verdict =
   /** Raise a connection error of type PROTOCOL_ERROR. */
   | 'fail'
 
-/** `never` marks a transition that only a bug can cause. It fails an assertion. */
+/**
+ * One row of the state transition table. `never` marks an impossible transition, which fails an
+ * assertion.
+ */
 type Row = Record<FrameEvent, Verdict> & Record<StreamEvent, StreamState | 'never'>
 
 const FINAL = { peerEnd: 'never', peerReset: 'never', sentEnd: 'never', aborted: 'never' } as const

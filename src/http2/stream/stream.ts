@@ -13,7 +13,7 @@ import type { ResponseHead } from '../message.ts'
  */
 export interface Stream {
   readonly id: number
-  /** The client to which buffered bytes are attributed. Initially ''. */
+  /** The client IP that this stream's buffered bytes are attributed to. Initially empty. */
   client: string
   readonly isClosed: boolean
   /** Why the stream closed, if it closed abnormally. */
@@ -22,8 +22,8 @@ export interface Stream {
   readonly queuedBytes: number
 
   /**
-   * Sets the handler. A server must call this in `host.request`, unless it finishes or resets the
-   * stream.
+   * Sets the stream's event handler. A server must call this from its `request` callback, unless it
+   * finishes or resets the stream.
    */
   attach(handler: StreamHandler): void
 
@@ -53,10 +53,10 @@ export interface Stream {
   reset(code: number): void
 
   /**
-   * Reports that received bytes were processed, which replenishes the peer's window. Bytes count
-   * against the buffer limits until this call, `finish`, `reset` or an abnormal close. Do not wait
-   * for more data before calling it: after many small chunks, delivery pauses until they are
-   * consumed.
+   * Acknowledges that received bytes were processed, which replenishes the flow-control window.
+   * Bytes count against the buffer limits until this call, `finish`, `reset` or an abnormal close.
+   * Do not wait for more data before calling this: after many small chunks, delivery pauses until
+   * they are consumed.
    */
   consumed(byteCount: number): void
 }
@@ -72,9 +72,9 @@ export interface StreamHandler {
   /** All queued data has been sent after `write` returned false. Not called after `end`. */
   drain(): void
   /**
-   * The final callback. `cause` is undefined if both messages completed or `finish` was called. A
-   * cause that arrives after `end` does not invalidate the peer's message: that is how servers stop
-   * an upload (§8.1).
+   * Called last, when the stream closes. `cause` is undefined if both the request and the response
+   * completed, or if `finish` was called. A reset after `end` does not invalidate the peer's
+   * message, because servers use it to stop an upload (RFC 9113 §8.1).
    */
   closed(cause: CloseCause | undefined): void
 }

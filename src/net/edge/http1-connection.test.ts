@@ -64,7 +64,7 @@ test('Http1Connection: a pipelined request waits for the previous response', asy
   expect(client.sent).toMatch(/Connection: keep-alive\r\nKeep-Alive: timeout=60\r\n\r\nhi$/)
 })
 
-test('Http1Connection: nothing after a rejected request is parsed', async () => {
+test('Http1Connection: stops parsing after a rejected request', async () => {
   const { receive, respond, paths, client } = connected()
   await receive(`${get('/1')}GET /2 HTTP/1.1\r\nX\r\n\r\n${get('/3')}`)
   await respond()
@@ -92,7 +92,7 @@ test('Http1Connection: a malformed body is reported only once', async () => {
   expect([refusals, client.destroyed]).toEqual([1, false])
 })
 
-test('Http1Connection: nothing after the last request on a connection is parsed', async () => {
+test("Http1Connection: ignores data after the connection's final request", async () => {
   const { receive, respond, paths, client } = connected()
   await receive(get('/1', 'Connection: close\r\n') + get('/2'))
   await respond()
@@ -205,7 +205,7 @@ test('Http1Connection: the socket is paused when a client pipelines too much dat
   expect(paths()).toEqual(['/1'])
 })
 
-test('Http1Connection: resuming a complete body does not lift the backpressure on pipelined data', async () => {
+test('Http1Connection: resuming a fully received body does not lift backpressure on pipelined requests', async () => {
   const { client, receive, requests } = connected()
   await receive('POST / HTTP/1.1\r\nHost: e\r\nContent-Length: 1\r\n\r\nx'.repeat(2_000))
   const { body } = requests[0] as Http1Request

@@ -20,7 +20,7 @@ export interface Http1Port {
   readonly headTimeoutMs: () => number
   /** The keep-alive timeout between requests; 0 disables it. */
   readonly idleTimeoutMs: () => number
-  /** Whether the node is shutting down. If so, connections close after their next request. */
+  /** Whether the node is draining. If so, connections close after their next request. */
   readonly isLeaving: () => boolean
   readonly flusher: BatchFlusher
   readonly getQuota: (socket: Socket) => LoopQuota
@@ -36,9 +36,14 @@ export interface Http1Handler {
   upgrade(request: Http1Request): void
   /** Returns the response to a malformed request, or undefined to close without responding. */
   malformed(request: MalformedRequest): LocalReply | undefined
-  /** Reading a head timed out. The handler may call `replyAndClose` asynchronously. */
+  /**
+   * Called when the request header timeout expires. The handler may call `replyAndClose`
+   * asynchronously.
+   */
   headTimedOut(connection: Http1Connection): void
-  /** A client keeps sending data after its head was rejected as too large. */
+  /**
+   * Called when a client keeps sending data after its request was rejected for oversized headers.
+   */
   headFlooded(socket: Socket): void
 }
 
@@ -65,7 +70,10 @@ type State =
 /** How many bytes of pipelined requests are buffered before the socket is paused. */
 const PIPELINED_BYTES_MAX = 64 * 1024
 
-/** A client that sends this much more after an oversized head is not going to read the response. */
+/**
+ * How many bytes to discard after rejecting oversized headers. A client that sends more is treated
+ * as flooding.
+ */
 const DROPPED_BYTES_MAX = 128 * 1024
 
 /** The idle time before TCP keep-alive probes start on a half-closed connection. */
@@ -98,11 +106,11 @@ export class Http1Connection implements RequestHandler, WithDeadline {
   private pipelined: Uint8Array[] = []
   private pipelinedBytes = 0
   private droppedBytes = 0
-  /** The client has sent FIN but, as far as we know, is still reading. */
+  /** Whether the client has sent FIN. It may still be reading the response. */
   private isHalfClosed = false
   /** Whether the in-flight request is the last one on this connection. */
   private isLast = false
-  /** Set by the first tick on which the connection is idle; 0 until then. */
+  /** When the periodic timer first found the connection idle, or 0 if it has not yet. */
   private idleSinceMs = 0
   slot = 0
   deadlineMs = Number.POSITIVE_INFINITY
@@ -137,7 +145,8 @@ export class Http1Connection implements RequestHandler, WithDeadline {
   }
 
   /**
-   * Whether the connection is still waiting for a head. One may complete just after the timeout.
+   * Whether the connection is still waiting for request headers. They may arrive just after the
+   * header timeout has fired.
    */
   get isReadingHead(): boolean {
     return this.state.kind === 'readingHead'
@@ -181,7 +190,10 @@ export class Http1Connection implements RequestHandler, WithDeadline {
 
   // Methods called by Http1Request.
 
-  /** The response has been fully sent. Moves on to the next request once this one is fully read. */
+  /**
+   * Called when the response has been fully sent. Starts on the next request once the current
+   * request's body has been read.
+   */
   responded(request: Http1Request): void {
     if (this.state.kind !== 'inFlight' || this.state.request !== request) return
     if (this.closesAfterResponse) return this.close()
@@ -206,7 +218,10 @@ export class Http1Connection implements RequestHandler, WithDeadline {
     return this.detach(this.state.request)
   }
 
-  /** Takes the socket back after a declined upgrade. `early` is parsed before any new data. */
+  /**
+   * Takes the socket back after the service declined an upgrade. `early` holds bytes already read
+   * from the socket, which are parsed first.
+   */
   reattach(early: Buffer): void {
     if (this.state.kind !== 'detached') return
     this.listen()
@@ -300,8 +315,8 @@ export class Http1Connection implements RequestHandler, WithDeadline {
   }
 
   /**
-   * Discards data after the reader has stopped. An oversized head that keeps coming is treated as
-   * an attack; `closeGracefully` bounds all other cases.
+   * Discards data received after parsing has stopped. A client that keeps sending oversized headers
+   * is treated as an attacker. In all other cases, `closeGracefully` limits how much is read.
    */
   private discard({ length }: Buffer): void {
     if (this.reader.violation?.code !== 'head-too-large') return
@@ -317,7 +332,7 @@ export class Http1Connection implements RequestHandler, WithDeadline {
     this.handleHalfClose()
   }
 
-  /** Handles the client's FIN: any incomplete request will stay incomplete. */
+  /** Handles the client's FIN, after which a partially received request can never complete. */
   private handleHalfClose(): void {
     const { state, reader } = this
     if (state.kind === 'idle' || state.kind === 'readingHead') return this.close()

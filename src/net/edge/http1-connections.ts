@@ -2,7 +2,10 @@ import type { Socket } from 'node:net'
 import type { Ticking } from '../loop/coarse-timer.ts'
 import { Http1Connection, type Http1Port } from './http1-connection.ts'
 
-/** During shutdown, how long an idle connection may still send a request. */
+/**
+ * The grace period during which an idle connection may still send a request while the port is
+ * draining.
+ */
 const DRAIN_GRACE_MS = 500
 
 /** The open HTTP/1.1 connections of a port. */
@@ -19,7 +22,10 @@ export class Http1Connections implements Ticking {
     this.add(new Http1Connection(socket, this.port))
   }
 
-  /** Tracks a connection. One that was moved from another port must be on its last request. */
+  /**
+   * Tracks a connection. If it was transferred from another port, keep-alive must already be
+   * disabled on it.
+   */
   add(connection: Http1Connection): void {
     const { socket } = connection
     this.connections.set(socket, connection)
@@ -58,8 +64,8 @@ export class Http1Connections implements Ticking {
   }
 
   /**
-   * Closes each connection after its last response. `closeSilent` is called after a short delay to
-   * close connections that have not sent anything yet.
+   * Closes each connection after its last response. `closeUnused` is called after a grace period,
+   * to close connections that have not sent any data.
    */
   drain(closeSilent: () => void): void {
     setTimeout(closeSilent, DRAIN_GRACE_MS).unref()

@@ -35,7 +35,8 @@ export class Http1Request implements ClientRequest {
   /** Whether the whole response was sent. */
   isResponded = false
   /**
-   * Whether the detached socket carries a regular HTTP response instead of an upgraded protocol.
+   * Whether the service declined the upgrade, so the detached socket carries a regular HTTP
+   * response.
    */
   isUpgradeDeclined = false
 
@@ -86,7 +87,7 @@ export class Http1Request implements ClientRequest {
 
   // Methods called by the connection and the response writer.
 
-  /** The body is malformed, and no response has been sent. */
+  /** Called if the request body is malformed and no response has been sent yet. */
   malformed(reply: LocalReply): void {
     if (this.inFlight === undefined) this.connection.replyAndClose(reply)
     else this.inFlight.reply(reply)
@@ -119,8 +120,8 @@ export function toReceivedHead(head: RequestHead): ReceivedHead {
 const LINGER_MS = 5_000
 
 /**
- * The body of an HTTP/1.1 request. It controls socket backpressure until it is complete. After that
- * the connection takes over, to limit how much pipelined data is buffered.
+ * The body of an HTTP/1.1 request. It pauses and resumes the socket until the body is complete.
+ * After that, the connection applies backpressure to limit buffered pipelined data.
  */
 class Http1RequestBody implements RequestBody, BodyHandler {
   private readonly socket: Socket
@@ -142,7 +143,8 @@ class Http1RequestBody implements RequestBody, BodyHandler {
     const { buffered, trailers } = this
     this.buffered = []
     this.resume()
-    // Deliver as one chunk, because the handler may call `unread` to hand the body to another one.
+    // Deliver the buffered data as one chunk, because the handler may call `unread` to pass the
+    // body to another handler.
     if (buffered.length > 0) handler.data(Buffer.concat(buffered))
     if (trailers !== undefined && this.handler === handler) handler.end(trailers)
   }

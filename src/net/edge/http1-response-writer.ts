@@ -20,18 +20,20 @@ import type {
 const BUFFERED_CHUNK_BYTES_MAX = 4_096
 
 /**
- * Above this size the socket is uncorked early, so that window updates keep the upstream sending.
+ * The socket is uncorked early above this many pending bytes, so that flow control does not stall
+ * the upstream.
  */
 const CORKED_BYTES_MAX = 96 * 1024
 
 /** Output up to this size is copied into one buffer, which is cheaper than several writes. */
 const COALESCED_BYTES_MAX = 16 * 1024
 
-/** The prefix of every response. */
+/** The HTTP version at the start of every status line. */
 const VERSION = 'HTTP/1.1'
 
 /**
- * The delay before each probe byte. The delays grow because a TCP reset takes one RTT to arrive.
+ * The delays between the bytes sent to probe a half-closed client. They increase because a TCP
+ * reset takes one RTT to arrive.
  */
 const PROBE_DELAYS_MS = [10, 10, 30, 100, 300] as const
 
@@ -52,7 +54,7 @@ export interface WritableConnection {
 export interface RespondableRequest {
   readonly head: ReceivedHead
   readonly expectation: Expectation
-  /** The whole response was sent. */
+  /** Called when the whole response has been sent. */
   responded(): void
 }
 
@@ -66,7 +68,7 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
   private chunkBytes = 0
   private isFlushScheduled = false
   private isEnding = false
-  /** How many bytes of the next head `probe` has already sent. */
+  /** How many bytes of the next status line were already sent to probe a half-closed client. */
   private probedBytes = 0
   /** Whether the client is waiting for 100 Continue before it sends its body. */
   private awaitsContinue: boolean
@@ -82,7 +84,9 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
     this.handler = handler
   }
 
-  /** HTTP/1.0 has no 1xx responses (RFC 9110 §15.2). */
+  /**
+   * Sends a 1xx response, except to HTTP/1.0 clients, which do not support them (RFC 9110 §15.2).
+   */
   informational(head: ResponseHead): void {
     if (head.status === 100) this.awaitsContinue = false
     if (this.isHttp10) return
@@ -92,7 +96,8 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
 
   head({ status, reason, headers }: ResponseHead, framing: BodyFraming): void {
     this.framingKind = this.chooseFraming(framing)
-    // Without a 100, the client may send either the body or its next request (RFC 9110 §10.1.1).
+    // Disable keep-alive if the body is close-delimited, or if no 100 Continue was sent: the client
+    // may then send either the body or its next request (RFC 9110 §10.1.1).
     if (this.awaitsContinue || this.framingKind === 'close') this.connection.disableKeepAlive()
     this.writeHead(`${VERSION} ${status} ${reason}\r\n`, headers)
     this.scheduleFlush()
@@ -103,7 +108,10 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
     return this.isHttp10 ? 'close' : 'chunked'
   }
 
-  /** Skips validation, because response headers were validated when they were parsed. */
+  /**
+   * Writes the status line and headers. The headers were validated when they were parsed, so they
+   * are not validated again.
+   */
   private writeHead(statusLine: string, headers: Readonly<RawHeaders>): void {
     this.headersSent = true
     let text = statusLine
@@ -185,7 +193,7 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
     this.connection.socket.uncork()
   }
 
-  /** Called by the connection. */
+  /** Called by the connection when the socket has drained. */
   drained(): void {
     this.handler?.drained()
   }
@@ -200,7 +208,8 @@ export class Http1ResponseWriter implements ResponseWriter, Flushable {
     if (delayMs === undefined) return
     setTimeout(() => {
       if (this.headersSent || !this.connection.socket.writable) return
-      // Without a handler, the connection or an upgrade may still write a response directly.
+      // Probe only once a handler is attached. Before that, a response may be written directly to
+      // the socket.
       if (this.handler !== undefined) {
         this.add(VERSION.charAt(this.probedBytes++))
         this.scheduleFlush()

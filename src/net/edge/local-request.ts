@@ -39,7 +39,7 @@ export class LocalRequest {
   private readonly abortController = new AbortController()
   private readonly deadline: NodeJS.Timeout | undefined
   readonly method: string
-  /** Origin-form, or `*` for OPTIONS. */
+  /** The request target in origin-form, or `*` for OPTIONS. */
   readonly url: string
   readonly httpVersion: string
   readonly headers: IncomingHttpHeaders

@@ -99,7 +99,7 @@ test('LocalServer: HEAD gets only the head of a streamed response, and the conne
   expect(stream.destroyed).toBe(true)
 })
 
-test('LocalServer: a socket that was handed over outlives the other connections', async () => {
+test('LocalServer: a socket taken over by a handler stays open when the server closes its connections', async () => {
   const { server, wire } = await connected((request) => {
     const early = server.handOver(request)
     void server.close()

@@ -23,7 +23,10 @@ const TICK_MS = 1_000
 export interface LocalServerOptions {
   /** The port's name in error messages, such as `admin`. */
   readonly name: string
-  /** The timeout for each of the TLS handshake, the request head and the request body. */
+  /**
+   * The timeout that applies separately to the TLS handshake, the request headers and the request
+   * body.
+   */
   readonly timeoutMs: number
   /** Enables TLS on the port. */
   readonly security?: PortSecurity | undefined
@@ -46,11 +49,16 @@ export interface LocalHandler {
   respond(request: LocalRequest): Reply | undefined | Promise<Reply | undefined>
   /** Extra headers for the error responses that the server itself generates. */
   errorHeaders?(): ReplyHeaders
-  /** A client sent malformed HTTP. Return true to close its connection without a response. */
+  /**
+   * Called when a client sends malformed HTTP. Return true to close the connection without a
+   * response.
+   */
   malformed?(socket: Socket): boolean
-  /** Reading a request head timed out. */
+  /** Called when the request header timeout expires. */
   headTimedOut?(socket: Socket): void
-  /** A client keeps sending data after its head was rejected as too large. */
+  /**
+   * Called when a client keeps sending data after its request was rejected for oversized headers.
+   */
   headFlooded?(socket: Socket): void
 }
 
@@ -70,7 +78,8 @@ export class LocalServer {
   constructor(options: LocalServerOptions) {
     const { timeoutMs, security, guard, handler } = options
     this.options = options
-    // Thousands of heads may time out together, and their clients would all reconnect at once.
+    // Pace the 408 responses. Thousands of connections may time out together, and closing them at
+    // once would cause a reconnect storm.
     const timedOut = new PacedQueue((connection: Http1Connection) => {
       if (!connection.isReadingHead) return
       handler.headTimedOut?.(connection.socket)
@@ -105,7 +114,7 @@ export class LocalServer {
     guard?.attach(this.server, () => timeoutMs)
   }
 
-  /** Rejects with a ListenError. */
+  /** Starts listening and returns the bound address. Rejects with a ListenError on failure. */
   async listen(address: HostPort): Promise<HostPort> {
     return listen(this.server, address, this.options.name)
   }
@@ -130,7 +139,7 @@ export class LocalServer {
     return this.connections.handOver(socket)
   }
 
-  /** Closes all connections immediately. Resolves once detached sockets have closed as well. */
+  /** Closes all connections immediately. Resolves once upgraded connections have closed as well. */
   async close(): Promise<void> {
     const closed = new Promise((resolve) => this.server.close(resolve))
     clearInterval(this.timer)

@@ -43,15 +43,15 @@ test.each([
   ['in one piece', [`${PREFACE}frames`]],
   ['in two pieces', [PREFACE.slice(0, 9), `${PREFACE.slice(9)}frames`]],
   ['in pieces of one byte', `${PREFACE}frames`.split('')],
-])('createSocketServer: a preface %s selects HTTP/2', async (_name, pieces) => {
+])('createSocketServer: an HTTP/2 connection preface %s selects HTTP/2', async (_name, pieces) => {
   expect(await reading(pieces)).toEqual(['HTTP/2', `${PREFACE}frames`])
 })
 
 test.each([
   ['a request', ['GET / HTTP/1.1\r\n']],
-  ['a method that begins as the preface does', ['P', 'ROPFIND / HTTP/1.1\r\n']],
-  ['a preface that breaks off', [PREFACE.slice(0, 9)]],
-  ['a preface with another end', [PREFACE.slice(0, 9), 'HTTP/2.0\r\n\r\nSX\r\n\r\n']],
+  ['a method that starts like the preface', ['P', 'ROPFIND / HTTP/1.1\r\n']],
+  ['an incomplete preface', [PREFACE.slice(0, 9)]],
+  ['a preface with a different ending', [PREFACE.slice(0, 9), 'HTTP/2.0\r\n\r\nSX\r\n\r\n']],
 ])('createSocketServer: %s is read as HTTP/1.1', async (_name, pieces) => {
   expect(await reading(pieces)).toEqual(['HTTP/1.1', pieces.join('')])
 })

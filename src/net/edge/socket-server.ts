@@ -27,7 +27,7 @@ export interface SocketServerOptions {
   /** The TLS handshake timeout; 0 sets no limit. */
   readonly handshakeTimeoutMs: number
   readonly http1: (socket: Socket) => void
-  /** Undefined if HTTP/2 is disabled on the port. */
+  /** Serves an HTTP/2 connection. Undefined if HTTP/2 is disabled on the port. */
   readonly http2: ((socket: Socket) => void) | undefined
 }
 

@@ -4,7 +4,10 @@ import { badRequest, requestError, type LocalReply } from '../http/local-reply.t
 const MALFORMED = badRequest('malformed request')
 const INVALID_HEADER = badRequest('invalid header field')
 
-/** The error response for each violation. Response-only violations cannot occur here. */
+/**
+ * The error response for each protocol violation. Violations that apply only to responses never
+ * occur here.
+ */
 const RESPONSES = {
   'head-too-large': requestError(431, 'request head too large'),
   'too-many-fields': requestError(431, 'too many header fields'),

@@ -9,15 +9,15 @@ test.each([
   ['a page over HTTPS', 'GET', NAVIGATION, true],
   ['a page over HTTP', 'GET', [...HTML, 'Upgrade-Insecure-Requests', '1'], true],
   [
-    'a page by a service worker',
+    'a page fetched by a service worker',
     'GET',
     [...HTML, 'Sec-Fetch-Mode', 'same-origin', 'Upgrade-Insecure-Requests', '1'],
     true,
   ],
-  ['a script of the same origin', 'GET', [...HTML, 'Sec-Fetch-Mode', 'same-origin'], false],
+  ['a same-origin script', 'GET', [...HTML, 'Sec-Fetch-Mode', 'same-origin'], false],
   ['a form', 'POST', NAVIGATION, false],
   ['a script that asks for HTML', 'GET', [...HTML, 'Sec-Fetch-Mode', 'cors'], false],
-  ['the client of Java', 'GET', ['Accept', 'text/html, image/gif, image/jpeg, */*; q=.2'], false],
+  ['Java’s HTTP client', 'GET', ['Accept', 'text/html, image/gif, image/jpeg, */*; q=.2'], false],
   ['curl', 'GET', ['Accept', '*/*'], false],
 ])('detects page navigations: %s', (_, method, fields, expected) => {
   expect(isPageNavigation(method, fields)).toBe(expected)
@@ -42,7 +42,7 @@ test('a 401 page keeps the WWW-Authenticate challenge', () => {
   )
 })
 
-test('a page reveals internal addresses only if the JSON response would', () => {
+test('an HTML error page reveals internal addresses only if the JSON error response would', () => {
   const failed = { ...ERROR_REPLIES.unreachable, detail: 'dial tcp 10.0.0.7:80' }
   expect(negotiateErrorPage(failed, NAVIGATION).body).not.toContain('10.0.0.7')
   expect(negotiateErrorPage({ ...failed, showsDetail: true }, NAVIGATION).body).toContain(

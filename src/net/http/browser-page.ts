@@ -7,20 +7,20 @@ export interface BrowserPage {
   readonly status: number
   readonly title: string
   readonly text: string
-  /** `href` is a same-origin path or a configured URL. */
+  /** An optional link. `href` must be a same-origin path or a configured URL. */
   readonly link?: { readonly href: string; readonly text: string } | undefined
-  /** Technical details in small print, for whoever the visitor asks for help. */
+  /** Technical details shown in small print, which the visitor can pass on to support. */
   readonly note?: string
 }
 
-/** Friendly wording for the errors that visitors commonly see. Other errors stay JSON. */
+/** User-friendly text for common error statuses. Other errors are sent as JSON. */
 const ERROR_TEXTS: Readonly<Partial<Record<number, Pick<BrowserPage, 'title' | 'text'>>>> = {
-  401: { title: 'Sign-in required', text: 'This address is not public.' },
-  403: { title: 'No access', text: 'You may not open this address.' },
+  401: { title: 'Sign-in required', text: 'You must sign in to access this page.' },
+  403: { title: 'Access denied', text: 'You do not have permission to access this page.' },
   429: { title: 'Too many requests', text: 'Wait a moment, then try again.' },
   502: { title: 'Service offline', text: 'The service cannot be reached. Try again later.' },
-  503: { title: 'Not available', text: 'This address cannot be served now. Try again later.' },
-  504: { title: 'No response', text: 'The service took too long. Try again later.' },
+  503: { title: 'Service unavailable', text: 'The service is temporarily unavailable. Try again later.' },
+  504: { title: 'No response', text: 'The service took too long to respond. Try again later.' },
 }
 
 const PAGE_HEADERS = {

@@ -5,7 +5,9 @@ import type { SocketAddress } from '../socket/socket-dialer.ts'
 import { type HeaderChanges, HeaderRules } from './header-rules.ts'
 
 export interface HeadRewriteSettings {
-  /** `preserve`, `rewrite` or a host. */
+  /**
+   * How to set the Host header: `preserve`, `rewrite` (to the service's host) or a literal value.
+   */
   readonly hostHeader: string
   readonly requestHeaders: HeaderChanges
   readonly responseHeaders: HeaderChanges
@@ -69,8 +71,8 @@ export class HeadRewrite {
   }
 
   /**
-   * Returns the response headers for the client. `requestHeaders` are the original, unmodified
-   * ones.
+   * Returns the response headers to send to the client. `requestHeaders` are the request's headers
+   * before rewriting.
    */
   response(headers: Readonly<RawHeaders>, requestHeaders: Readonly<RawHeaders>): RawHeaders {
     if (this.hostHeader !== 'rewrite') return this.responseRules.apply(headers)

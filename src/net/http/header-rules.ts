@@ -31,18 +31,18 @@ const FILE_CACHE_TTL_MS = 1_000
 
 /** Validates a rule's header name. An invalid name is not echoed, since it could be a secret. */
 export function headerNameError(name: string): string | undefined {
-  if (!isToken(name)) return 'a header name is invalid'
+  if (!isToken(name)) return 'invalid header name'
   if (normalizeName(name) === 'host')
-    return 'Host cannot be changed here: use the host header setting'
+    return 'the Host header cannot be changed by a header rule: use the host header setting'
   return RESERVED_HEADERS.has(normalizeName(name))
-    ? `${name} cannot be changed: Piko manages it`
+    ? `the ${name} header cannot be changed: it is managed by Piko`
     : undefined
 }
 
 /** Validates a header value. The error message never includes the value. */
 export function headerValueError(value: string): string | undefined {
   if (value.length > VALUE_BYTES_MAX) return 'is longer than 16 KiB'
-  return /^[\t -~]*$/.test(value) ? undefined : 'is not one line of printable ASCII'
+  return /^[\t -~]*$/.test(value) ? undefined : 'must be a single line of printable ASCII'
 }
 
 /** Reads a header value from a file, trimming surrounding whitespace. */

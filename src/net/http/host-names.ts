@@ -31,8 +31,9 @@ export class HostNames {
   }
 
   /**
-   * Whether a Host header value is allowed. IP addresses always are, because DNS rebinding needs a
-   * name. So are names without a dot, which do not exist in public DNS.
+   * Whether a Host header value is allowed. IP addresses are always allowed, because DNS rebinding
+   * requires a host name. Single-label names are also allowed, because they do not exist in public
+   * DNS.
    */
   includes(host: string): boolean {
     const name = normalizeHost(host)
@@ -41,7 +42,7 @@ export class HostNames {
   }
 }
 
-/** Whether `text` is a valid entry: a name, a suffix, or `*`. */
+/** Whether `text` is a valid Host allowlist entry: a name, a domain suffix, or `*`. */
 export function isHostPattern(text: string): boolean {
   return parseEntry(text) !== undefined
 }

@@ -11,14 +11,14 @@ import { parseHostPattern } from './host-pattern.ts'
 export function hostPattern(options: FieldOptions<string> & EmptyPolicy): Field<string> {
   const kind: FieldKind<string> = {
     type: 'host',
-    allowed: 'a host name such as app.example.com, or *.example.com for the names directly below',
+    allowed: 'a host name such as app.example.com, or *.example.com for its direct subdomains',
     empty: '',
     json: { type: 'string' },
     parse(text, name) {
       if (text === '') return { value: '' }
-      if (/:\d+$/.test(text)) return { refused: `${name} has a port: a host counts on every port` }
+      if (/:\d+$/.test(text)) return { refused: `${name} must not include a port: a host name matches on every port` }
       const value = parseHostPattern(text)
-      return value === undefined ? { refused: `${name} is not a host name` } : { value }
+      return value === undefined ? { refused: `${name} is not a valid host name` } : { value }
     },
     format: (value) => value,
   }

@@ -6,8 +6,8 @@ export interface LocalReply {
   readonly status: number
   readonly error: string
   /**
-   * `gateway` and `request` are JSON errors that differ in content type and trailing newline,
-   * matching the Go Piko. `empty` has no generated body; it sends `body`, if any.
+   * The body format. `gateway` and `request` are JSON errors, which differ in content type and
+   * trailing newline to match the Go Piko. `empty` sends only `body`, if set.
    */
   readonly kind: 'gateway' | 'request' | 'empty'
   /** Why the request failed, for metrics. Undefined means that Piko rejected it. */
@@ -54,7 +54,9 @@ export const ERROR_CAUSES = [
 ] as const
 export type ErrorCause = (typeof ERROR_CAUSES)[number]
 
-/** Clients of the Go Piko depend on these statuses, messages and formats. */
+/**
+ * Standard error responses. Clients of the Go Piko depend on these statuses, messages and formats.
+ */
 export const ERROR_REPLIES = {
   missingEndpoint: { status: 400, error: 'missing endpoint id', kind: 'request' },
   cutBody: {

@@ -10,7 +10,9 @@ import { repairResponseHead } from '../../http1/response-repair.ts'
 import type { HeadRewrite } from './head-rewrite.ts'
 import { decodeLatin1, encodeLatin1 } from './latin1.ts'
 
-/** Nodes accept heads of up to 1 MiB and then add their own headers. */
+/**
+ * Maximum head size: the 1 MiB that a node accepts, plus room for the headers that the node adds.
+ */
 const HEAD_BYTES_MAX = (1024 + 16) * 1024
 const EMPTY = new Uint8Array(0)
 const DISCARD_BODY = { data: (): void => {}, end: (): void => {} }
@@ -20,7 +22,7 @@ export interface RequestRewriteHandler {
   head(bytes: Uint8Array): void
   /** Receives input that is forwarded unchanged. */
   data(bytes: Uint8Array): void
-  /** Reports how many input bytes were consumed as part of the original head. */
+  /** Called with the number of input bytes consumed while reading the original head. */
   consumed(byteCount: number): void
   rejected(reason: string): void
 }
@@ -34,7 +36,10 @@ export class RequestRewrite {
   private readonly handler: RequestRewriteHandler
   private readonly headReader = new HeadReader(HEAD_BYTES_MAX, decodeLatin1)
   private body: BodyDecoder | undefined
-  /** Data held back after the request, at most one flow-control window. Undefined after a 101. */
+  /**
+   * Data received after the request, buffered until a 101 arrives. Bounded by the flow-control
+   * window. Undefined after a 101.
+   */
   private heldBack: Uint8Array[] | undefined = []
   private isUpgrade = false
   /** The original request headers, before rewriting. */
@@ -54,7 +59,7 @@ export class RequestRewrite {
     if (end < bytes.length) heldBack?.push(bytes.subarray(end))
   }
 
-  /** The service has sent a 101. */
+  /** Call when the service responds with 101. Forwards the data buffered after the request. */
   upgraded(): void {
     if (!this.isUpgrade) return
     const { heldBack = [] } = this
@@ -100,7 +105,7 @@ export interface ResponseRewriteHandler {
 export class ResponseRewrite {
   private readonly rewrite: (headers: RawHeaders) => RawHeaders
   private readonly handler: ResponseRewriteHandler
-  /** Undefined after the final head. */
+  /** Reads response heads. Undefined once the final head has been read. */
   private headReader: HeadReader | undefined = new HeadReader(HEAD_BYTES_MAX, decodeLatin1, true)
 
   constructor(rewrite: (headers: RawHeaders) => RawHeaders, handler: ResponseRewriteHandler) {
@@ -108,7 +113,7 @@ export class ResponseRewrite {
     this.handler = handler
   }
 
-  /** Returns the bytes to forward. */
+  /** Processes response bytes and returns the bytes to forward to the client. */
   push(bytes: Uint8Array): Uint8Array {
     const output: Uint8Array[] = []
     let rest = bytes

@@ -7,7 +7,7 @@ import { parseHostPattern } from './host-pattern.ts'
 /** An origin (RFC 6454 §6.2): a scheme, a host, and a port unless it is the default. */
 interface Origin {
   readonly scheme: string
-  /** Lowercased, and without the scheme's default port. */
+  /** The host and port, lowercased. The scheme's default port is omitted. */
   readonly host: string
 }
 
@@ -17,7 +17,7 @@ type PageRequest = Pick<IncomingMessage, 'rawHeaders' | 'socket'>
 export interface OriginCheckOptions {
   /** The allowed cross-site origins. `*` allows all. */
   readonly allowed: readonly string[]
-  /** The name of the setting, for messages. */
+  /** The name of the allowed-origins setting, for error messages. */
   readonly setting: string
   /** The host names of this machine. */
   readonly hosts: HostNames
@@ -89,7 +89,7 @@ export function isForwarded(rawHeaders: Readonly<RawHeaders>): boolean {
   return FORWARDING_HEADERS.some((name) => headerCount(rawHeaders, name) > 0)
 }
 
-/** Whether `text` is a valid entry: an origin, or `*`. */
+/** Whether `text` is a valid origin allowlist entry: an origin, or `*`. */
 export function isOriginPattern(text: string): boolean {
   return text === '*' || parseOrigin(text) !== undefined
 }

@@ -65,7 +65,10 @@ export const GOSSIP_PORT_RESPONSE: LocalReply = {
   kind: 'request',
 }
 
-/** Errors that only a node's proxy port returns, both here and in the Go Piko. */
+/**
+ * Error messages that only a node's proxy port returns, in both this implementation and the Go
+ * Piko.
+ */
 const PROXY_ERRORS: ReadonlySet<string> = new Set([
   'missing endpoint id',
   'no available upstreams',

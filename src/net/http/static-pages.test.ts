@@ -52,7 +52,7 @@ test.each(['identity', 'gzip;q=0', 'br, gzip'])(
   },
 )
 
-test("StaticPages: a request for another version's asset gets this version's file, uncached", async () => {
+test("StaticPages: a request for an asset from another release gets the current release's file, uncached", async () => {
   const get = await serve(FILES)
   const response = await get('app-OLD1.js')
   expect(await response.text()).toBe('the program')

@@ -6,7 +6,7 @@ import { isObject, tryParseJson } from '../../std/shape.ts'
  */
 export function unverifiedClaims(token: string): Readonly<Record<string, unknown>> {
   const payload = Buffer.from(token.split('.', 2)[1] ?? '', 'base64url').toString()
-  // The verifier skips a byte order mark, so do the same to see identical claims.
+  // Strip a byte order mark, as the JWT verifier does, so that both see the same claims.
   const claims = tryParseJson(payload.replace(/^\uFEFF/, ''))
   return isObject(claims) ? claims : {}
 }

@@ -9,14 +9,14 @@ export const allowedOrigins = (action: string) =>
     ifEmpty: 'harmless',
     of: text({
       ifEmpty: 'harmless',
-      help: 'An origin.',
+      help: 'An allowed origin.',
       allowed: 'scheme://host or scheme://host:port, as in https://app.example.com, or *',
-      check: (origin) => (isOriginPattern(origin) ? undefined : 'not an origin'),
+      check: (origin) => (isOriginPattern(origin) ? undefined : 'not a valid origin'),
     }),
     reload: true,
     help:
       `Origins that may ${action}, such as https://app.example.com; * allows any origin. ` +
-      'Same-origin pages and non-browser clients, which send no Origin, are always allowed.',
+      'Same-origin pages are allowed, and so are non-browser clients, which send no Origin.',
   })
 
 /** A setting that lists the allowed Host values of a port. */
@@ -24,9 +24,9 @@ export const hostNames = (options: { help: string }) =>
   list({
     of: text({
       ifEmpty: 'harmless',
-      help: 'A host name.',
+      help: 'An allowed host name.',
       allowed: 'a host name such as piko.example.com, .example.com for all its subdomains, or *',
-      check: (name) => (isHostPattern(name) ? undefined : 'not a host name'),
+      check: (name) => (isHostPattern(name) ? undefined : 'not a valid host name'),
     }),
     ifEmpty: 'harmless',
     reload: true,

@@ -67,18 +67,18 @@ test("AllowList: CIDR matching agrees with Node's", () => {
 })
 
 test.each([
-  ['10.0.0.0/24', 'needs a host and a port'],
-  ['fd00::7:22', 'needs a host and a port'],
-  ['db:0', 'ports are'],
-  ['db:1-65536', 'ports are'],
-  ['db:81-80', 'ports are'],
-  ['10.0.0.7/24:22', 'its first address'],
-  ['10.0.0.0/33:22', 'its first address'],
-  ['010.0.0.7:22', 'neither'],
-  ['*:22', 'neither'],
-  ['10.0.0.*:22', 'neither'],
-  ['0.0.0.0:22', 'no host has'],
-  ['localhost:22', 'write 127.0.0.1'],
+  ['10.0.0.0/24', 'must have the form host:port'],
+  ['fd00::7:22', 'must have the form host:port'],
+  ['db:0', 'ports must be'],
+  ['db:1-65536', 'ports must be'],
+  ['db:81-80', 'ports must be'],
+  ['10.0.0.7/24:22', 'a network address and a prefix length'],
+  ['10.0.0.0/33:22', 'a network address and a prefix length'],
+  ['010.0.0.7:22', 'must be an IP address or a host name'],
+  ['*:22', 'must be an IP address or a host name'],
+  ['10.0.0.*:22', 'must be an IP address or a host name'],
+  ['0.0.0.0:22', 'the unspecified address'],
+  ['localhost:22', 'use 127.0.0.1'],
 ])('validateAllowEntry: rejects %s', (entry, mistake) => {
   expect(validateAllowEntry(entry)).toContain(mistake)
 })

@@ -38,7 +38,7 @@ const UNSPECIFIED_PREFIXES = UNSPECIFIED.map((cidr) => parsePrefix(cidr) as Pref
 export class AllowList {
   private readonly entries: readonly Entry[]
 
-  /** Malformed entries are ignored. */
+  /** Parses the allowlist entries, ignoring malformed ones. */
   constructor(entries: readonly string[]) {
     this.entries = entries.map(parseEntry).filter((entry) => typeof entry !== 'string')
   }
@@ -52,12 +52,18 @@ export class AllowList {
     return this.entriesForPort(port).some(({ name }) => name === host || name === wildcard)
   }
 
-  /** Whether an entry has exactly this name, meaning that the operator chose it, not a caller. */
+  /**
+   * Whether an entry lists exactly this host name, as opposed to matching it by wildcard. The name
+   * then comes from the operator, not a caller.
+   */
   matchesExactly({ host, port }: HostPort): boolean {
     return this.entriesForPort(port).some(({ name }) => name === host)
   }
 
-  /** Whether the name could resolve to a permitted address. If not, it is never resolved. */
+  /**
+   * Whether the target's host name could resolve to an allowed address. If not, the DNS lookup is
+   * skipped.
+   */
   mayPermit(target: HostPort): boolean {
     return (
       this.matches(target) ||
@@ -94,7 +100,7 @@ export function validateAllowEntry(text: string): string | undefined {
 function parseEntry(text: string): Entry | string {
   const [, inBrackets, plain, first, last = first] = ENTRY.exec(text) ?? []
   const host = inBrackets ?? plain
-  if (host === undefined) return 'an entry needs a host and a port'
+  if (host === undefined) return 'an entry must have the form host:port'
   const firstPort = first === undefined ? 1 : (parsePort(first) ?? 0)
   const lastPort = last === undefined ? PORT_MAX : (parsePort(last) ?? 0)
   if (firstPort < 1 || lastPort < firstPort)
@@ -103,14 +109,14 @@ function parseEntry(text: string): Entry | string {
   if (prefix !== undefined) {
     const isUnspecified = UNSPECIFIED_PREFIXES.some((unspecified) => prefix.startsWith(unspecified))
     return isUnspecified
-      ? 'the unspecified address cannot be a target'
+      ? 'the unspecified address (0.0.0.0 or ::) cannot be a target'
       : { prefix, firstPort, lastPort }
   }
   if (host.includes('/')) return 'a CIDR range must be a network address and a prefix length'
   const wildcard = host.startsWith('*.') ? '*.' : ''
   const name = parseTargetName(host.slice(wildcard.length))
-  if (name === 'localhost') return 'a host name never permits loopback: use 127.0.0.1'
-  if (name === undefined) return 'the host is neither an IP address nor a host name'
+  if (name === 'localhost') return 'loopback cannot be allowed by host name: use 127.0.0.1 instead of localhost'
+  if (name === undefined) return 'the host must be an IP address or a host name'
   return { name: wildcard + name, firstPort, lastPort }
 }
 

@@ -33,7 +33,7 @@ test('BanList: evicts the oldest ban above 10,000 IPs', () => {
   expect([list.remainingMs('0', 0), list.remainingMs('1', 0)]).toEqual([0, FIRST_MS])
 })
 
-test('Strikes: counts per IP, and resets after a second', () => {
+test('Strikes: counts violations per IP and resets the count after one second', () => {
   const strikes = new Strikes()
   expect([0, 1, 2].map((ms) => strikes.record('a', 10_000 + ms))).toEqual([1, 2, 3])
   expect(strikes.record('b', 10_003)).toBe(1)

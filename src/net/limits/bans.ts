@@ -4,7 +4,7 @@ import type { CidrSet } from './cidr-set.ts'
 import { Tarpit } from './tarpit.ts'
 import { WindowCounter } from '../../std/window-counter.ts'
 
-/** Malformed heads allowed per IP per second. The limit is lower for a recently banned IP. */
+/** Maximum malformed requests per IP per second. A lower limit applies to recently banned IPs. */
 const MALFORMED_HEADS_MAX = 20
 const MALFORMED_HEADS_MAX_ON_PROBATION = 5
 
@@ -68,8 +68,8 @@ export class Bans {
   }
 
   /**
-   * Records an oversized or malformed head. Returns true if the IP is over the limit and now
-   * banned.
+   * Records a request with oversized or malformed headers. Returns true if the IP exceeded the
+   * limit and is now banned.
    */
   recordMalformedHead(address: string): boolean {
     return this.strike(address, this.malformedHeads, [

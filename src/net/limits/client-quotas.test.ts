@@ -15,7 +15,7 @@ test.each([
   expect(turns.getQuota(from(one)) === turns.getQuota(from(other))).toBe(isSame)
 })
 
-test('ClientQuotas: forgets a client when its last connection closes', () => {
+test("ClientQuotas: removes a client's entry when its last connection closes", () => {
   const turns = new ClientQuotas(new CidrSet([]))
   const [first, second, third] = [from('192.0.2.1'), from('192.0.2.1'), from('192.0.2.1')]
   const share = turns.getQuota(first)

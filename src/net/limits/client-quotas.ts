@@ -5,8 +5,9 @@ import { peerAddress } from '../socket/peer-address.ts'
 import type { CidrSet } from './cidr-set.ts'
 
 /**
- * Assigns event-loop quotas to a port's clients. All connections from one client share a quota. An
- * exempt IP represents many clients, so each of its connections gets its own.
+ * Assigns event-loop time quotas to a port's clients. All connections from one client share a
+ * quota. An exempt IP, such as a load balancer, represents many clients, so each of its connections
+ * gets a separate quota.
  */
 export class ClientQuotas {
   private readonly exempt: CidrSet

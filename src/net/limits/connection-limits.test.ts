@@ -49,7 +49,7 @@ async function come(server: Server): Promise<{ socket: Socket; heard: Promise<st
   return { socket, heard }
 }
 
-test('new limits apply to the next connection', async () => {
+test('reconfigured connection limits apply to the next connection', async () => {
   const { server, exceeded, limits } = await guarded({ max: 0, maxPerAddress: 1 })
   const first = await come(server)
   limits.configure({ max: 0, maxPerAddress: 2 })
@@ -76,7 +76,7 @@ test('a connection over the per-IP limit is refused, and closing one frees a slo
   expect(await third.heard).toBe('welcome')
 })
 
-test('exempt addresses are not counted', async () => {
+test('connections from exempt IPs do not count toward the limits', async () => {
   const { server, exceeded } = await guarded({ max: 0, maxPerAddress: 1, exempt: ['127.0.0.0/8'] })
   const both = [await come(server), await come(server)]
   for (const { socket } of both) socket.end('welcome')
@@ -122,7 +122,7 @@ test('closing the port closes tarpitted connections', async () => {
   expect(await closed).toEqual([false])
 })
 
-test('too many malformed heads trigger a ban', async () => {
+test('an IP that sends too many malformed requests is banned', async () => {
   const { bans, exceeded, server } = await guarded({ max: 0, maxPerAddress: 0, banMs: 60_000 })
   const floods = Array.from({ length: 21 }, () => bans.recordMalformedHead('127.0.0.1'))
   expect(floods.lastIndexOf(false)).toBe(19)
@@ -131,14 +131,14 @@ test('too many malformed heads trigger a ban', async () => {
   expect(exceeded).toEqual(['flood_ban'])
 })
 
-test('fewer malformed heads trigger a ban while the IP is on probation', async () => {
+test('an IP on probation after a ban is banned again after fewer malformed requests', async () => {
   const { bans } = await guarded({ max: 0, maxPerAddress: 0, banMs: 60_000 })
   bans.ban('127.0.0.1')
   const floods = Array.from({ length: 6 }, () => bans.recordMalformedHead('127.0.0.1'))
   expect(floods).toEqual([false, false, false, false, false, true])
 })
 
-test('previously registered connection listeners receive only connections within the limits', async () => {
+test('existing "connection" event handlers receive only the connections that are within the limits', async () => {
   const server = createServer()
   let readCount = 0
   server.on('connection', () => (readCount += 1))

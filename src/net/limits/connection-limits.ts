@@ -10,9 +10,9 @@ import { SilentConnections } from './first-byte-wait.ts'
 import { PacedQueue } from './paced-queue.ts'
 
 /**
- * The garbage attributed to each accepted connection. A connection uses about half this much
- * JavaScript heap, most of which is garbage immediately. Counting it makes a connection flood
- * trigger short GCs early, instead of one long GC that delays requests.
+ * The number of bytes that each accepted connection counts towards the next minor GC. A connection
+ * allocates about half this much, mostly short-lived. A connection flood thus triggers frequent
+ * short GCs instead of one long pause that delays requests.
  */
 const CONNECTION_BYTES = 65_536
 
@@ -35,7 +35,7 @@ export interface ConnectionLimitsOptions {
    */
   readonly exempt: CidrSet
   readonly bans?: Bans
-  /** Notified of the garbage that each connection creates. */
+  /** Triggers minor GCs. Each accepted connection counts towards its threshold. */
   readonly youngGc?: YoungGenerationGc
   readonly onExceeded: (limit: ConnectionLimit, address: string) => void
 }
@@ -59,7 +59,7 @@ export interface LimitedPort {
   readonly onFirstByteTimeout: (address: string) => void
   /**
    * Reads the real client address from a load balancer's PROXY protocol header, or closes the
-   * connection. `next` is told whether the socket's peer address was replaced.
+   * connection. The argument to `next` is true if the socket's peer address was replaced.
    */
   readonly resolveClient?: ClientResolver | undefined
 }
@@ -73,12 +73,15 @@ export class ConnectionLimits {
   private readonly options: ConnectionLimitsOptions
   private max: number
   private maxPerAddress: number
-  /** The server, which itself drops connections above `max` right after accepting them. */
+  /** The listening server. Node drops connections above `max` right after accepting them. */
   private server: Server | undefined
   private silent: SilentConnections | undefined
   private readonly countByAddress = new Map<string, number>()
   private openCount = 0
-  /** Open connections that were moved to another port. The server still counts them. */
+  /**
+   * The number of open connections transferred to another port. Node still counts them against this
+   * server's limit.
+   */
   private movedCount = 0
   private emptySinceMs = performance.now()
   private onEmpty: (() => void) | undefined
@@ -110,9 +113,9 @@ export class ConnectionLimits {
   }
 
   /**
-   * Wraps the server's current `connection` listeners. They then receive only connections that are
-   * within the limits and have sent their first byte, a few per event-loop iteration. A connection
-   * over a limit is closed without reading from it.
+   * Enforces the connection limits on a server by wrapping its `connection` listeners. The
+   * listeners receive a connection only after its first byte, and only a few per event-loop
+   * iteration. A connection over a limit is closed without being read.
    */
   limit(server: Server, port: LimitedPort): void {
     const { onExceeded } = this.options
@@ -148,7 +151,7 @@ export class ConnectionLimits {
       socket.once(MOVED, () => this.trackMoved(socket))
       if (!this.isWithinLimits(socket, rejectionResponse)) return
       this.options.youngGc?.add(CONNECTION_BYTES)
-      // A waiting socket may fail before anything else has added an error listener.
+      // Add an error listener, since the socket may fail while it waits for its first byte.
       socket.on('error', destroySocket)
       silent.add(socket)
     })
@@ -182,8 +185,8 @@ export class ConnectionLimits {
   }
 
   /**
-   * Applies all limits to a connection that the server has not limited itself. Returns false if it
-   * was refused or tarpitted.
+   * Applies all limits, including the total that Node normally enforces. Returns false if the
+   * connection was refused or tarpitted.
    */
   admit(socket: Socket, rejectionResponse: string): boolean {
     if (this.max > 0 && this.openCount >= this.max) {

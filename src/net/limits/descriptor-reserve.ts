@@ -3,7 +3,7 @@ import type { Socket } from 'node:net'
 
 /** File descriptors reserved so that the admin port keeps working when all others are in use. */
 const RESERVED = 32
-/** With a low limit, at most one in this many descriptors is reserved. */
+/** Caps the reserve at 1/8 of the file descriptor limit, for processes with a low limit. */
 const RESERVE_DIVISOR = 8
 
 /**

@@ -56,7 +56,7 @@ test('a connection that sends nothing before the timeout is closed', async () =>
   expect(told).toEqual(all.map(() => 'expired'))
 })
 
-test('a silent connection stays open after the timeout is disabled', async () => {
+test('a connection that has sent no data stays open after the first-byte timeout is disabled', async () => {
   const limit = { silenceMs: 20, asked: (): void => {} }
   const { told, come } = await listening(() => {
     limit.asked()
@@ -82,7 +82,7 @@ test('a connection that closes without sending anything triggers no callback', a
   expect(told).toEqual([])
 })
 
-test('close() destroys all silent connections', async () => {
+test('close() destroys all connections that are still waiting for their first byte', async () => {
   const { told, silent, come } = await listening(() => 60_000)
   const { client } = await come()
   silent.close()

@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net'
 
 /**
- * The delay between closing timed-out connections. Closing them all at once would cause a reconnect
- * storm, and a silent connection costs little to keep.
+ * The interval between closing timed-out connections. Closing them all at once would cause a
+ * reconnect storm, and an idle connection is cheap to keep open.
  */
 const CLOSE_INTERVAL_MS = 10
 
@@ -16,9 +16,9 @@ export interface SilentConnectionsOptions {
 }
 
 /**
- * Holds new connections until their first byte arrives, like `TCP_DEFER_ACCEPT`, so that a parser
- * or TLS handshake is set up only for connections that send something. This halves the memory and
- * time that ten thousand silent connections cost. Timed-out connections are closed one at a time.
+ * Defers new connections until their first byte arrives, like `TCP_DEFER_ACCEPT`. A parser or TLS
+ * state is then allocated only for connections that send data, which halves the memory and CPU cost
+ * of ten thousand idle connections. Timed-out connections are closed one at a time.
  */
 export class SilentConnections {
   private readonly options: SilentConnectionsOptions
@@ -38,7 +38,7 @@ export class SilentConnections {
     this.timer ??= this.scheduleExpiry(this.options.firstByteTimeoutMs())
   }
 
-  /** Closes the connections that are still silent. */
+  /** Closes all connections that have not sent any data yet. */
   close(): void {
     for (const socket of this.acceptedAtMs.keys()) socket.destroy()
   }
@@ -59,7 +59,7 @@ export class SilentConnections {
     this.timer = undefined
     const [oldest] = this.acceptedAtMs
     const timeoutMs = this.options.firstByteTimeoutMs()
-    // The setting may have changed since the timer was started.
+    // The timeout may have been disabled since the timer was started.
     if (oldest === undefined || timeoutMs === 0) return
     const [socket, acceptedAtMs] = oldest
     const remainingMs = timeoutMs - (performance.now() - acceptedAtMs)

@@ -20,7 +20,7 @@ function setUp(onPass: (item: string, queue: PacedQueue<string>) => void = () =>
   return { passed, queue, nextTick }
 }
 
-test('handles a few items immediately, and the rest in order in small batches', () => {
+test('PacedQueue: processes the first few items immediately, and the rest in order in small batches', () => {
   const { passed, queue, nextTick } = setUp()
   for (const item of 'abcdefghij') queue.enqueue(item)
   const after = [passed.join('')]
@@ -30,7 +30,7 @@ test('handles a few items immediately, and the rest in order in small batches', 
   expect(passed.at(-1)).toBe('k')
 })
 
-test('an item that arrives while others are waiting is queued after them', () => {
+test('PacedQueue: a new item does not overtake items that are already queued', () => {
   const { passed, queue, nextTick } = setUp((item, again) => {
     if (item === 'e') again.enqueue('z')
   })

@@ -6,8 +6,8 @@ const THROTTLE_INTERVAL_MS = 10
 type Scheduler = (runBatch: () => void) => void
 
 /**
- * A scheduler that paces the closing of abusive connections, so that clients that reconnect
- * immediately are paced as well.
+ * Schedules the next batch after a short delay. Used to rate-limit the closing of abusive
+ * connections, which also slows down clients that reconnect immediately.
  */
 export function scheduleThrottled(runBatch: () => void): void {
   setTimeout(runBatch, THROTTLE_INTERVAL_MS).unref()

@@ -4,7 +4,10 @@ import { list } from '../../config/schema/section.ts'
 import { text } from '../../config/schema/text-fields.ts'
 import { isIpOrCidr } from './cidr-set.ts'
 
-/** Non-public CIDR ranges, where load balancers, gateways and internal clients live. */
+/**
+ * Private and loopback CIDR ranges, typically used by load balancers, gateways and internal
+ * clients.
+ */
 const PRIVATE_CIDRS = [
   '127.0.0.0/8',
   '10.0.0.0/8',
@@ -53,8 +56,8 @@ export const connectionLimitFields = {
     default: PRIVATE_CIDRS,
     reload: true,
     help:
-      'IP addresses and CIDR ranges exempt from the per-IP limit. Add your load balancers. ' +
-      'Defaults to the private ranges; setting a list replaces them.',
+      'IP addresses and CIDR ranges exempt from the per-IP limit, such as your load ' +
+        'balancers. Defaults to the private ranges; a custom list replaces the defaults.',
   }),
 }
 
@@ -65,7 +68,7 @@ export const trustedHopsField = integer({
   max: 16,
   reload: true,
   help:
-    'Number of trusted_proxies that a request passes through in series, such as 2 for a CDN ' +
-    'in front of a load balancer. The client IP is at most this many entries from the right ' +
-    'of X-Forwarded-For.',
+    'Number of trusted proxies (see trusted_proxies) that each request passes through, such ' +
+      'as 2 for a CDN in front of a load balancer. The client IP is at most this many entries ' +
+      'from the right of X-Forwarded-For.',
 })

@@ -6,10 +6,13 @@ import { scheduleThrottled, PacedQueue } from './paced-queue.ts'
  * disconnected reconnects immediately, and each reconnect costs more than an open connection.
  */
 export class Tarpit {
-  /** Maximum number of held connections. Each uses a file descriptor and buffers. */
+  /** Maximum number of tarpitted connections. Each uses a file descriptor and socket buffers. */
   heldMax: number
   private readonly held = new Set<Socket>()
-  /** Paces the closes, because all connections from one IP expire at the same time. */
+  /**
+   * Spreads out the closing of connections, because all connections from one IP expire at the same
+   * time.
+   */
   private readonly closing = new PacedQueue<Socket>((socket) => socket.destroy(), scheduleThrottled)
 
   constructor(heldMax: number) {
@@ -29,7 +32,7 @@ export class Tarpit {
     })
   }
 
-  /** Closes all held connections. */
+  /** Closes all tarpitted connections. */
   closeAll(): void {
     for (const socket of this.held) socket.destroy()
   }

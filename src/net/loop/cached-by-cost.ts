@@ -1,4 +1,7 @@
-/** The TTL is this multiple of the computation time, so computing takes at most 1 % of the time. */
+/**
+ * The cache TTL is this multiple of the computation time, which caps recomputation at 1 % of CPU
+ * time.
+ */
 const TTL_FACTOR = 100
 const TTL_MAX_MS = 15_000
 

@@ -11,7 +11,7 @@ afterEach(() => {
 
 const member = () => ({ ticks: 0, tick: vi.fn<(nowMs: number) => void>() })
 
-test('each member is ticked once a second', () => {
+test('CoarseTimer: each registered item is ticked once per second', () => {
   const timer = new CoarseTimer()
   const members = Array.from({ length: 50 }, member)
   for (const each of members) timer.add(each)
@@ -19,7 +19,7 @@ test('each member is ticked once a second', () => {
   expect(members.map(({ tick }) => tick.mock.calls.length)).toEqual(members.map(() => 3))
 })
 
-test('the members are spread over the second', () => {
+test('CoarseTimer: ticks for different items are staggered across the second', () => {
   const timer = new CoarseTimer()
   const members = Array.from({ length: 100 }, member)
   for (const each of members) timer.add(each)
@@ -30,7 +30,7 @@ test('the members are spread over the second', () => {
   }
 })
 
-test('a removed member is not ticked, and removing it twice does nothing', () => {
+test('CoarseTimer: a removed item is not ticked, and removing it twice is a no-op', () => {
   const timer = new CoarseTimer()
   const [stays, leaves] = [member(), member()]
   timer.add(stays)
@@ -41,7 +41,7 @@ test('a removed member is not ticked, and removing it twice does nothing', () =>
   expect([stays.tick.mock.calls.length, leaves.tick.mock.calls.length]).toEqual([1, 0])
 })
 
-test('no timer runs without members', () => {
+test('CoarseTimer: no timer runs while no items are registered', () => {
   const timer = new CoarseTimer()
   expect(vi.getTimerCount()).toBe(0)
   const leave = timer.add(member())

@@ -1,18 +1,19 @@
-/** An object whose deadlines may be checked up to a second late. */
+/** An object that is called about once per second to check its timeouts. */
 export interface Ticking {
   tick(nowMs: number): void
 }
 
 const INTERVAL_MS = 1_000
 /**
- * Members are spread over this many slices, so that 10,000 keep-alives are not sent in one burst.
+ * The number of slices that each second is divided into. Staggering the ticks avoids sending 10,000
+ * keep-alives in one burst.
  */
 const SLICES = 20
 
 /**
- * One shared timer for all tunnels in a process. Each member is ticked once per second, in its
- * assigned 50 ms slice. The timer runs only while it has members and does not keep the process
- * alive.
+ * A low-resolution timer shared by all tunnels in a process. It calls `tick` on each registered
+ * object once per second, staggered in 50 ms slices. The timer runs only while objects are
+ * registered, and does not keep the process alive.
  */
 export class CoarseTimer {
   private readonly slices: readonly Set<Ticking>[] = Array.from({ length: SLICES }, () => new Set())
@@ -21,7 +22,7 @@ export class CoarseTimer {
   private size = 0
   private timer: NodeJS.Timeout | undefined
 
-  /** Adds a member. Returns a function that removes it. */
+  /** Registers an object to be ticked. Returns a function that unregisters it. */
   add(member: Ticking): () => void {
     const slice = this.slices[this.nextSlice] as Set<Ticking>
     this.nextSlice = (this.nextSlice + 1) % SLICES

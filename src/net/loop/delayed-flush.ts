@@ -6,7 +6,8 @@ export interface DelayedFlushable {
 const DELAY_MS = 5
 
 /**
- * Flushes output that could not piggyback on other writes, within a few ms and on one shared timer.
+ * Flushes non-urgent output after a few milliseconds, unless another write has carried it first.
+ * All objects share one timer.
  */
 export class DelayedFlush {
   private readonly pending = new Set<DelayedFlushable>()
@@ -18,7 +19,10 @@ export class DelayedFlush {
     }
   }
 
-  /** The timer restarts when the set becomes non-empty, so it never fires under steady traffic. */
+  /**
+   * Schedules a delayed flush. The timer restarts whenever the pending set becomes non-empty, so it
+   * never fires under steady traffic.
+   */
   add(flushable: DelayedFlushable): void {
     if (this.pending.size === 0)
       this.timer = this.timer?.refresh() ?? setTimeout(this.run, DELAY_MS)

@@ -9,7 +9,7 @@ function timed(deadlineMs = Number.POSITIVE_INFINITY, expired = () => {}): WithD
   return { slot: 0, deadlineMs, expired }
 }
 
-test('the set holds the members that were added and not removed, in any order', () => {
+test('InFlightSet: contains exactly the items that were added and not removed, for any order of operations', () => {
   fc.assert(
     fc.property(fc.array(fc.nat(20), { maxLength: 200 }), (picks) => {
       const people = Array.from({ length: 21 }, () => timed())
@@ -30,7 +30,7 @@ test('the set holds the members that were added and not removed, in any order', 
   )
 })
 
-test('removing an unknown member changes nothing', () => {
+test('InFlightSet: removing an unknown item is a no-op', () => {
   const inFlight = new InFlightSet()
   const member = timed()
   inFlight.add(member)
@@ -38,7 +38,7 @@ test('removing an unknown member changes nothing', () => {
   expect(inFlight.members()).toEqual([member])
 })
 
-test('each member expires once at its deadline, unless it was removed or has none', () => {
+test('InFlightSet: each item expires once at its deadline, unless it was removed or has no deadline', () => {
   const log: string[] = []
   const inFlight = new InFlightSet()
   const nowMs = performance.now()

@@ -1,6 +1,6 @@
 import { SlotSet, type Slotted } from './slot-set.ts'
 
-/** A member of an InFlightSet: an exchange with a deadline. */
+/** An in-flight operation with a deadline, tracked by an InFlightSet. */
 export interface WithDeadline extends Slotted {
   /** The deadline as a `performance.now()` timestamp, or Infinity for none. */
   deadlineMs: number
@@ -12,9 +12,9 @@ export interface WithDeadline extends Slotted {
 const SWEEP_MS = 100
 
 /**
- * A set of in-flight exchanges whose deadlines are swept ten times per second. This avoids a timer
- * per request, which would be created, sorted and cleared but almost never fire. The sweep timer
- * does not keep the process alive.
+ * A set of in-flight exchanges whose deadlines are checked ten times per second. This is cheaper
+ * than one timer per request, which would almost never fire. The sweep timer does not keep the
+ * process alive.
  */
 export class InFlightSet<T extends WithDeadline> extends SlotSet<T> {
   private timer: NodeJS.Timeout | undefined

@@ -32,19 +32,19 @@ function reading(socketCount) {
   return { sockets, turns, seen }
 }
 
-test("LoopQuota: a client's sockets share one quota per iteration and are served in order", async () => {
+test("LoopQuota: a client's sockets share one read quota per event-loop iteration and are served in order", async () => {
   const { sockets, turns } = reading(5)
   for (const [i, socket] of sockets.entries()) socket.push(`${i}`)
   expect(await turns(3)).toEqual(['0 1', '2 3', '4'])
 })
 
-test('LoopQuota: a slow read is charged to later iterations, and EOF is delivered after the data', async () => {
+test('LoopQuota: a slow read uses up the quota of later event-loop iterations, and EOF is delivered after the data', async () => {
   const { sockets, turns } = reading(1)
   for (const chunk of ['longer', 'x', null]) sockets[0].push(chunk)
   expect(await turns(4)).toEqual(['longer', '', '', 'x end'])
 })
 
-test("LoopQuota: a deferred chunk reaches the socket's next reader", async () => {
+test("LoopQuota: a deferred chunk stays readable after the socket's data listeners are removed", async () => {
   const { sockets, turns, seen } = reading(1)
   const [socket] = sockets
   socket.push('long')

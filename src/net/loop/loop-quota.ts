@@ -4,8 +4,8 @@ import type { Socket } from 'node:net'
 const CLIENT_QUOTA_MS = 1
 
 /**
- * Overuse is carried into at most this many later iterations, since the process may have been
- * suspended.
+ * The maximum number of later event-loop iterations that a quota overrun is charged to. The cap is
+ * needed because a suspended process would look like a huge overrun.
  */
 const DEBT_ITERATIONS_MAX = 16
 
@@ -22,7 +22,10 @@ const DEBT_ITERATIONS_MAX = 16
  */
 export class LoopQuota {
   readonly quotaMs: number
-  /** Reduced only after it reaches `quotaMs`, so that most iterations need no callback. */
+  /**
+   * Time charged to the quota so far. It is refilled only after reaching `quotaMs`, so most
+   * event-loop iterations need no refill callback.
+   */
   private usedMs = 0
   private readonly queue = new Set<() => void>()
   private isRefillScheduled = false
@@ -71,10 +74,9 @@ export class LoopQuota {
 }
 
 /**
- * Returns a socket 'data' listener that calls `read` within a quota. A deferred chunk is unshifted
- * back into the socket, so it stays ahead of EOF and reaches the next listener if the socket is
- * handed over in the meantime. While `isExempt` returns true, reads are neither deferred nor
- * charged.
+ * Returns a socket 'data' listener that calls `read` while the event-loop quota lasts. When the
+ * quota is exhausted, the chunk is pushed back into the socket. This keeps it ahead of EOF, and
+ * preserves it if the socket is handed over. While `isExempt` returns true, reads bypass the quota.
  */
 export function readWithQuota(
   socket: Socket,

@@ -1,6 +1,6 @@
-/** A member of a SlotSet. */
+/** An object that can be stored in a SlotSet. */
 export interface Slotted {
-  /** The member's index in the set; written by the set only. */
+  /** The object's index in the set's array. Only the set may write it. */
   slot: number
 }
 

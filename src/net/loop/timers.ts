@@ -4,7 +4,7 @@ export interface Timers {
   nowMs(): number
   /** Wall-clock time, in milliseconds since the Unix epoch. */
   dateMs(): number
-  /** Returns a function that cancels the timer. */
+  /** Calls `run` after `delayMs`. Returns a function that cancels the timer. */
   after(delayMs: number, run: () => void): () => void
   every(intervalMs: number, run: () => void): () => void
   wait(delayMs: number): Promise<void>

@@ -13,6 +13,6 @@ function churn(youngGc: YoungGenerationGc): number {
   return (process.memoryUsage().arrayBuffers - before) / MEBIBYTE
 }
 
-test('buffers are collected before they pile up', () => {
+test('unreferenced buffers are garbage-collected before they accumulate', () => {
   expect(churn(YoungGenerationGc.enable())).toBeLessThan(32)
 })

@@ -2,17 +2,17 @@ import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 
 /**
- * How much garbage triggers a collection. A lower value lets more of the next read fit in the CPU
- * cache. A higher value means that fewer buffers queued for a slow peer survive two collections,
- * after which V8 promotes them and frees them only in a full GC. With 32 concurrent 1 MiB
- * responses, 8 MiB uses 10 % less CPU time than 4 MiB, and the same as 16 MiB.
+ * The amount of discarded buffer memory that triggers a minor GC. A lower value improves CPU cache
+ * locality. A higher value means that fewer buffers queued for a slow peer are promoted to the old
+ * generation, where only a full GC frees them. With 32 concurrent 1 MiB responses, 8 MiB uses 10 %
+ * less CPU time than 4 MiB, and the same as 16 MiB.
  */
 const COLLECT_EVERY_BYTES = 8 * 1024 * 1024
 
 /**
- * V8 lets a heap with a low allocation rate grow by only 10 % between full GCs, and counts external
- * buffers as growth. A few transfers then keep it marking a small heap continuously, which doubles
- * CPU time. A heap below this size is therefore allowed to triple.
+ * Heaps below this size may triple between full GCs. By default, V8 lets a heap with a low
+ * allocation rate grow by only 10 %, and counts external buffers as growth. A few transfers then
+ * cause continuous marking, which doubles CPU time.
  */
 const SMALL_HEAP_BYTES = 64 * 1024 * 1024
 const SMALL_HEAP_GROWTH_PERCENT = 200
@@ -29,7 +29,10 @@ export class YoungGenerationGc {
   private readonly collect: Collect | undefined
   private byteCount = 0
 
-  /** Without `collect`, this does nothing and V8 schedules collections as usual. */
+  /**
+   * `collect` triggers a GC. Without it, the instance is a no-op and V8 schedules collections as
+   * usual.
+   */
   constructor(collect?: Collect) {
     this.collect = collect
   }

@@ -1,9 +1,7 @@
 import { isIP } from 'node:net'
 import { bypassesProxy, isInCidr } from './no-proxy.ts'
 
-/**
- * An HTTP proxy. `variable` is the environment variable it came from, unless a setting chose it.
- */
+/** The HTTP proxy to use. `variable` names the environment variable that set it, if any. */
 export interface ProxyChoice {
   readonly url: URL
   readonly variable?: string

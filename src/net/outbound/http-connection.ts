@@ -49,13 +49,14 @@ export function directConnection(target: ConnectionTarget): CreateConnection {
       const address = path === undefined ? { host: getHost(url), port: getPort(url) } : { path }
       const cancel = dialer.dial(address, { noDelay: true }, (outcome) => {
         signal.removeEventListener('abort', abort)
-        if (outcome instanceof Socket) callback(null, wrapInTls(outcome, target))
-        else callback(outcome, new Socket())
+        if (outcome instanceof Socket) onCreated(null, wrapInTls(outcome, target))
+        else onCreated(outcome, new Socket())
       })
-      // A destroyed request emits its error only after this callback has been called.
+      // Call `onCreated` on abort too: node:http emits a destroyed request's error only after that
+      // callback.
       const abort = (): void => {
         cancel()
-        callback(toError(signal.reason), new Socket())
+        onCreated(toError(signal.reason), new Socket())
       }
       signal.addEventListener('abort', abort, { once: true })
       return undefined

@@ -44,7 +44,7 @@ export async function connectThroughProxy(
       return reject(new DialError('proxy', message, { status: statusCode }))
     })
     request.on('error', (cause) => {
-      reject(new DialError('network', `no answer from ${describeProxy(proxy)}`, { cause }))
+      reject(new DialError('network', `no response from ${describeProxy(proxy)}`, { cause }))
     })
     request.end()
   })
@@ -55,7 +55,10 @@ export function describeProxy({ url, variable }: ProxyChoice): string {
   return `proxy ${url.host}${variable === undefined ? '' : ` (${variable})`}`
 }
 
-/** CONNECT needs the port, even if it is the default of the scheme (RFC 9110 §9.3.6). */
+/**
+ * Formats the CONNECT target, which must include the port even if it is the scheme's default (RFC
+ * 9110 §9.3.6).
+ */
 function formatAuthority(url: URL): string {
   return `${url.hostname}:${getPort(url)}`
 }

@@ -58,7 +58,7 @@ test('sendRequest: the signal aborts a response in progress', async () => {
   await expect(text).rejects.toThrow('aborted')
 })
 
-test('readText: accepts a body up to the limit and rejects a larger one', async () => {
+test('readText: accepts a body up to the size limit and rejects a larger body', async () => {
   const send = await serve((_request, response) => response.end('four'))
   expect(await readText(await send(), 4)).toBe('four')
   await expect(readText(await send(), 3)).rejects.toThrow('the response is too large')

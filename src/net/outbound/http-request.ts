@@ -4,7 +4,7 @@ import { routeTo, type RouteTarget } from './route.ts'
 
 /** An outgoing HTTP request made by Piko. */
 export interface OutboundRequest extends RouteTarget {
-  /** GET by default. */
+  /** The HTTP method. Defaults to GET. */
   readonly method?: string | undefined
   /** Overrides the URL's path and query, and is sent verbatim. */
   readonly path?: string
@@ -14,7 +14,7 @@ export interface OutboundRequest extends RouteTarget {
   readonly signal: AbortSignal
   /** A pool from `createKeepAliveAgent`. By default, each request uses a new connection. */
   readonly connections?: Agent
-  /** The request is made on behalf of a client, so Piko's `User-Agent` is not added. */
+  /** Whether the request is made on behalf of a client. If so, Piko's `User-Agent` is not added. */
   readonly isOnBehalfOfClient?: boolean
   /** Maximum response head size. Defaults to Node's 16 KiB. */
   readonly headBytesMax?: number
@@ -45,7 +45,8 @@ export async function sendRequest(request: OutboundRequest): Promise<IncomingMes
 }
 
 /**
- * Reads a body as UTF-8, dropping any byte order mark (RFC 8259 §8.1). Rejects like `readBytes`.
+ * Reads a body as UTF-8, dropping any byte order mark (RFC 8259 §8.1). Rejects if the body is
+ * truncated or exceeds `bytesMax`.
  */
 export async function readText(body: AsyncIterable<Uint8Array>, bytesMax: number): Promise<string> {
   return new TextDecoder().decode(await readBytes(body, bytesMax))

@@ -27,10 +27,10 @@ test.each([
   ['[::1]:8001', 'http://[::1]:8001', true],
   ['[::1]:8001', 'http://[::1]:8002', false],
   ['fd00::/8', 'http://[fd12::1]', true],
-])('bypassesProxy: NO_PROXY=%s and %s: %s', (list, url, expected) => {
+])('bypassesProxy: with NO_PROXY=%s, %s bypasses the proxy: %s', (list, url, expected) => {
   expect(bypassesProxy(new URL(url), list)).toBe(expected)
 })
 
-test('bypassesProxy: is false without a list', () => {
+test('bypassesProxy: returns false if NO_PROXY is not set', () => {
   expect(bypassesProxy(new URL('http://piko.example'), undefined)).toBe(false)
 })

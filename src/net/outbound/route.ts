@@ -8,7 +8,7 @@ import { customConnection, directConnection, type CreateConnection } from './htt
 import { connectThroughProxy, describeProxy } from './http-proxy.ts'
 import { bypassesProxy } from './no-proxy.ts'
 
-/** A host, and how to reach it. */
+/** The destination of an outbound connection, with its TLS and proxy settings. */
 export interface RouteTarget {
   readonly url: URL
   /**
@@ -30,7 +30,7 @@ export interface RouteTarget {
 /** How to connect to a target, with a description for error messages. */
 export interface OutboundRoute {
   readonly connection: CreateConnection
-  /** For example `http://piko:8001 through proxy squid:3128`. */
+  /** Describes the route, for example `http://piko:8001 through proxy squid:3128`. */
   readonly describe: () => string
 }
 
@@ -57,7 +57,8 @@ export function routeTo(target: RouteTarget, signal: AbortSignal): OutboundRoute
 }
 
 /**
- * Returns the HTTP proxy for a target, if any. Throws a DialError if the environment's is invalid.
+ * Returns the HTTP proxy for a target, if any. Throws a DialError if the proxy environment variable
+ * is invalid.
  */
 export function selectProxy({ url, proxyUrl }: RouteTarget): ProxyChoice | undefined {
   if (proxyUrl === 'none') return undefined
@@ -66,14 +67,14 @@ export function selectProxy({ url, proxyUrl }: RouteTarget): ProxyChoice | undef
   }
   const choice = environmentProxy(url, process.env)
   if (choice !== undefined && 'unusable' in choice) {
-    throw new DialError('proxy', `${choice.unusable} is not the address of an HTTP proxy`)
+    throw new DialError('proxy', `${choice.unusable} is not a valid HTTP proxy URL`)
   }
   return choice
 }
 
 /**
- * Wraps the error of a dial that got no response, adding an explanation for TLS failures. Proxy
- * errors already are DialErrors and are returned as is.
+ * Converts a network error to a DialError, with an explanation for TLS failures. An existing
+ * DialError, such as a proxy error, is returned unchanged.
  */
 export function networkError(
   { url, tls }: RouteTarget,
@@ -82,6 +83,6 @@ export function networkError(
 ): DialError {
   if (cause instanceof DialError) return cause
   const failure = explainTlsFailure(cause, tls?.hasCertificate ?? false)
-  const text = failure === undefined ? `no answer from ${destination}` : `${url.origin}: ${failure}`
+  const text = failure === undefined ? `no response from ${destination}` : `${url.origin}: ${failure}`
   return new DialError('network', text, { cause })
 }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { GrowthBudget } from './growth-budget.ts'
 
-test('GrowthBudget: window growth and buffered bytes share one limit, which never resets a stream', () => {
+test('GrowthBudget: buffered bytes count toward the window growth limit, and exceeding the limit only denies growth', () => {
   const budget = new GrowthBudget(100)
   budget.hold(40)
   expect([budget.grow(61), budget.grow(60), budget.grow(1)]).toEqual([false, true, false])

@@ -37,7 +37,7 @@ test('HandshakeQueue: a dial over the limit waits until a handshake finishes', a
   expect(queue.isFull).toBe(false)
 })
 
-test('HandshakeQueue: free slots alternate between the shortest queue and round-robin order', async () => {
+test('HandshakeQueue: free slots go alternately to the client with the shortest queue and to the next client in round-robin order', async () => {
   const { add, started, finish } = fullQueue()
   for (const client of 'aaaaabbbbbcccccqqq') add(client)
   await finish(6)

@@ -3,12 +3,15 @@ import { FairQueue } from '../../std/fair-queue.ts'
 /** Starts a dial, which calls `release` when its handshake succeeds, fails or is cancelled. */
 export type StartDial = (release: () => void) => void
 
-/** The number of handshake slots. One event-loop iteration may have to process all of them. */
+/**
+ * Maximum concurrent TLS handshakes. It is low because they may all be processed in one event-loop
+ * iteration.
+ */
 export const HANDSHAKES_MAX = 2
 
 /**
- * How long a dial may hold its slot. A distant or unresponsive service therefore still gets 200
- * dials per second, which is about what one core can complete.
+ * How long a dial may occupy a handshake slot. With this timeout, a distant or unresponsive service
+ * still gets 200 dials per second, about what one core can complete.
  */
 export const SLOT_TIMEOUT_MS = 10
 
@@ -22,10 +25,13 @@ export const SLOT_TIMEOUT_MS = 10
  *     b: ▢ ──────┴─ round-robin ─▶ [ ▣ ▣ ] ── released or timed out ─▶ the slot is free
  */
 export class HandshakeQueue {
-  /** Each queued dial belongs to a request, so the request limits bound this queue. */
+  /**
+   * The dials waiting for a handshake slot. Each belongs to a request, so the request limits bound
+   * this queue.
+   */
   private readonly queued = new FairQueue<StartDial>(Number.POSITIVE_INFINITY)
   private prefersShortest = false
-  /** Always 0 while dials are queued. */
+  /** The number of free handshake slots. Always 0 while dials are queued. */
   private freeSlots = HANDSHAKES_MAX
 
   /** Whether a new dial would have to wait. */
@@ -33,7 +39,10 @@ export class HandshakeQueue {
     return this.freeSlots === 0
   }
 
-  /** Returns a function that removes the dial from the queue. May call `start` synchronously. */
+  /**
+   * Starts or queues a dial, so `start` may be called synchronously. Returns a function that
+   * removes the dial from the queue.
+   */
   add(client: string, start: StartDial): () => void {
     if (this.isFull) {
       this.queued.add(client, start)
@@ -50,7 +59,8 @@ export class HandshakeQueue {
       if (isReleased) return
       isReleased = true
       clearTimeout(timer)
-      // Deferred: when a client cancels all its requests, each would otherwise start the next dial.
+      // Reassign the slot asynchronously. Otherwise, when a client cancels all its requests, each
+      // cancellation would start the next dial.
       setImmediate(() => this.reassignSlot())
     }
     const timer = setTimeout(release, SLOT_TIMEOUT_MS)

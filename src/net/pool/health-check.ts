@@ -12,7 +12,7 @@ export const CHECK_TIMEOUT_MS = 5_000
 
 export interface HealthCheckOptions {
   readonly address: SocketAddress
-  /** Called for every check. */
+  /** Returns the dialer to use. Called for every health check. */
   readonly dialer: () => ServiceDialer
   /** Sends the GET request and resolves with its status. Defaults to HTTP/1.1. */
   readonly probe?: typeof probeHttp1 | undefined
@@ -35,7 +35,7 @@ export class HealthCheck {
   private readonly options: HealthCheckOptions
   private timer: NodeJS.Timeout | undefined
   private cancel = (): void => {}
-  /** Undefined until the first check completes. */
+  /** Whether the last health check passed. Undefined until the first check completes. */
   isUp: boolean | undefined
   /** Why the last check failed. While this is set, requests are routed to other listeners. */
   failure: string | undefined

@@ -32,10 +32,10 @@ async function start(protocols: string[] | undefined) {
 
 test.each([
   ['prefers HTTP/2', ['h2', 'http/1.1'], true],
-  ['has only HTTP/2', ['h2'], false],
-  ['chooses nothing', undefined, false],
+  ['supports only HTTP/2', ['h2'], false],
+  ['selects no ALPN protocol', undefined, false],
 ])(
-  'Http1Offer: needs only one handshake to classify a service that %s',
+  'Http1Offer: needs only one handshake to detect the protocol of a service that %s',
   async (_, protocols, isOffered) => {
     const { ask, dialled, http1 } = await start(protocols)
     const answers = [...(await Promise.all([ask(), ask()])), await ask()]

@@ -8,7 +8,7 @@ import { TlsDialer } from '../tls/tls-dialer.ts'
 
 export interface Http1OfferOptions {
   readonly address: HostPort
-  /** Called for every dial. */
+  /** Returns the current TLS settings. Called for every dial. */
   readonly tls: () => ClientTls
   /** The TCP keep-alive interval; 0 disables it. */
   readonly keepAliveMs: number
@@ -26,7 +26,10 @@ type State =
 
 /** How long to cache the result that a service does not support HTTP/1.1. */
 const UNSUPPORTED_TTL_MS = 10 * 60_000
-/** A shorter TTL, for a handshake that may have failed for an unrelated reason. */
+/**
+ * How long to cache a failed handshake. This is shorter because the failure may be unrelated to
+ * ALPN.
+ */
 const FAILURE_TTL_MS = 10_000
 
 /**
@@ -44,14 +47,14 @@ export class Http1Offer {
   private readonly options: Http1OfferOptions
   private state: State = { kind: 'unknown' }
   private callbacks: Http1OfferCallback[] = []
-  /** Set while a dial is in progress. */
+  /** Cancels the ALPN probe. Set only while a probe is in progress. */
   private cancelDial: (() => void) | undefined
 
   constructor(options: Http1OfferOptions) {
     this.options = options
   }
 
-  /** Also false while the result is unknown. */
+  /** Whether the service is known to support HTTP/1.1. */
   get isOffered(): boolean {
     return this.state.kind === 'offered'
   }
@@ -68,8 +71,8 @@ export class Http1Offer {
   }
 
   /**
-   * Discards a positive result after another connection failed to negotiate HTTP/1.1. The service
-   * may have been replaced.
+   * Invalidates the cached HTTP/1.1 support. Call when a connection fails to negotiate HTTP/1.1,
+   * since the service may have been replaced.
    */
   invalidate(): void {
     if (this.isOffered) this.state = { kind: 'unknown' }

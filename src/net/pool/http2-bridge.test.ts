@@ -51,13 +51,13 @@ test.each(['close', 'destroy'] as const)(
   },
 )
 
-test('a response truncated by a NO_ERROR reset never ends cleanly', async () => {
+test('a response truncated by a NO_ERROR reset is never reported as complete', async () => {
   const { connection, received } = await startResponse()
   connection.write(Buffer.concat([frames.data(1, 'part'), frames.reset(1, 0)]))
   await expect(received.text()).rejects.toThrow('terminated')
 })
 
-test('a response truncated by a server shutdown never ends cleanly', async () => {
+test('a response truncated by a server shutdown is never reported as complete', async () => {
   const { connection, received, peer } = await startResponse()
   connection.write(Buffer.concat([frames.data(1, 'part'), frames.goAway(1, 0)]))
   await peer.ping()

@@ -113,7 +113,7 @@ function forwardResponse(
       headers: rawHeaders.slice(2),
     })
     const framed = frameResponse(head, method, isEmpty)
-    // nghttp2 accepts any three digits.
+    // Validate the status here, because nghttp2 accepts any three digits.
     if (head.status < 200 || framed instanceof HttpViolation) {
       response.destroy()
       return

@@ -19,7 +19,7 @@ const CODE_NAMES = [
   'HTTP_1_1_REQUIRED',
 ]
 
-/** A request to an HTTP/2 service ended abnormally. */
+/** The error for a request to an HTTP/2 service that ended abnormally. */
 export class Http2Error extends Error {
   /** The kind of failure, the reset code, and whether the request is known to be unprocessed. */
   readonly closeCause: CloseCause

@@ -60,7 +60,7 @@ function request(connection: PooledHttp2Connection) {
   return { done, cancel: () => connection.cancel(stream) }
 }
 
-test('requests that arrive during a dial share its connection, as do later ones', async () => {
+test('requests made during and after a dial share the resulting connection', async () => {
   const { pool } = await start()
   const obtained = await Promise.all([obtain(pool), obtain(pool)])
   expect(new Set([...obtained, await obtain(pool)]).size).toBe(1)
@@ -80,7 +80,7 @@ test("a new connection accepts as many requests as the service's stream limit al
   expect(used.size).toBe(2)
 })
 
-test('a second connection is opened when the first is full', async () => {
+test('a second connection is opened when the first reaches its stream limit', async () => {
   const { pool, streams } = await start({}, 1)
   const first = await obtain(pool)
   const pending = request(first)
@@ -91,7 +91,7 @@ test('a second connection is opened when the first is full', async () => {
   expect((await obtain(pool)) === first).toBe(true)
 })
 
-test('a failed dial is reported to every request, and the next one dials again', async () => {
+test('a failed dial fails every waiting request, and the next request dials again', async () => {
   const { pool } = await start({ address: { host: '127.0.0.1', port: 1 } })
   const outcomes = await Promise.allSettled([obtain(pool), obtain(pool)])
   expect(outcomes.map(({ status }) => status)).toEqual(['rejected', 'rejected'])
@@ -160,7 +160,7 @@ test.each([
   ['no SETTINGS', []],
   ['SETTINGS that allow no stream', [frames.settings([[MAX_STREAMS, 0]])]],
 ])(
-  'with %s before the timeout, the requests fail and the next one dials again',
+  'with %s before the timeout, the waiting requests fail and the next request dials again',
   async (_, sent) => {
     const { pool, obtained, server, socket } = await startMute()
     for (const frame of sent) {
@@ -174,7 +174,7 @@ test.each([
   },
 )
 
-test('a request waits until the service allows a stream', async () => {
+test("a request is queued until the service's concurrent stream limit allows a new stream", async () => {
   const { obtained, socket } = await startMute()
   socket.write(frames.settings([[MAX_STREAMS, 0]]))
   await once(socket, 'data')
@@ -185,15 +185,15 @@ test('a request waits until the service allows a stream', async () => {
 test.each([
   ['speaks HTTP/1.1', Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n'), 'may not speak HTTP/2'],
   ['closes', Buffer.alloc(0), 'may not speak HTTP/2'],
-  ['leaves', Buffer.concat([frames.settings(), frames.goAway(0, 0)]), 'ended the HTTP/2'],
+  ['sends GOAWAY', Buffer.concat([frames.settings(), frames.goAway(0, 0)]), 'ended the HTTP/2'],
 ])('requests count as unprocessed if the service %s immediately', async (_, bytes, message) => {
   const { obtained, socket } = await startMute()
   socket.end(bytes)
   await expect(obtained).rejects.toThrow(message)
-  await expect(obtained).rejects.toMatchObject({ ending: { isUnprocessed: true } })
+  await expect(obtained).rejects.toMatchObject({ closeCause: { isUnprocessed: true } })
 })
 
-test('a connection closes after the idle timeout, but never while a quiet request is in flight', async () => {
+test('a connection closes after the idle timeout, but not while a request is in flight, even without traffic', async () => {
   const { pool, streams } = await start({ idleTimeoutMs: 5_000 })
   const first = await obtain(pool)
   const pending = request(first)

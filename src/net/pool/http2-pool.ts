@@ -13,7 +13,7 @@ import { PooledHttp2Connection } from './pooled-http2-connection.ts'
 
 export interface Http2PoolOptions {
   readonly address: HostPort
-  /** Set for a TLS service. Called for every dial. */
+  /** Returns the current TLS settings for each dial. Undefined for a plaintext service. */
   readonly tls: (() => ClientTls) | undefined
   readonly headBytesMax: number
   readonly idleTimeoutMs: number
@@ -27,7 +27,10 @@ export interface Http2PoolOptions {
   readonly requiresHttp1?: () => void
   /** Maximum concurrent requests per connection. The service's own limit may be lower. */
   readonly streamsMax?: number
-  /** A budget for response window growth, to share one limit between several pools. */
+  /**
+   * Limits the total growth of receive windows. Pass the same instance to share the limit between
+   * pools.
+   */
   readonly budget?: ReceiveBudget
 }
 
@@ -47,7 +50,7 @@ interface Waiter {
 const STREAMS_MAX = 1_000
 /** The fraction of the maximum age by which a connection may randomly expire early. */
 const AGE_JITTER = 0.2
-/** The total by which all response windows for one service may grow. */
+/** Maximum total growth of the receive windows for one service. */
 export const GROWTH_BYTES_MAX = 64 * 1024 * 1024
 
 /**
@@ -80,7 +83,7 @@ export class Http2Pool {
     return this.connections.size + this.dials.size
   }
 
-  /** Finds a connection that can accept a request and `creditBytes` of its body right now. */
+  /** Finds a connection with a free stream and at least `creditBytes` of send window. */
   findAvailable(creditBytes: number): PooledHttp2Connection | undefined {
     for (const connection of this.connections) {
       if (connection.canAccept(creditBytes)) return connection
@@ -109,7 +112,7 @@ export class Http2Pool {
     for (const connection of this.connections) connection.destroy()
   }
 
-  /** The most requests that pending dials and starting connections could accept. */
+  /** The maximum number of requests that connections still being established could accept. */
   private get pendingCapacity(): number {
     let count = this.dials.size
     for (const { isStarting } of this.connections) if (isStarting) count += 1
@@ -169,7 +172,8 @@ export class Http2Pool {
   }
 
   /**
-   * Reports a failed or HTTP/1.1 dial to the waiters that no other pending connection can serve.
+   * Passes a dial error or an HTTP/1.1 fallback to the waiting requests that no other pending
+   * connection can serve.
    */
   private notifyWaiters(outcome: 'http/1.1' | Error): void {
     for (const { callback } of this.waiters.splice(this.pendingCapacity)) callback(outcome)

@@ -2,19 +2,20 @@ import { type ClientHttp2Stream, constants } from 'node:http2'
 import type { BodyFraming } from '../../http1/body/body-framing.ts'
 
 export interface Http2BodyHandler {
-  /** Returning false pauses the body until `resume`. */
+  /** Receives body data. Return false to pause the body until `resume` is called. */
   readonly data: (bytes: Uint8Array) => boolean
   /** Called only for a complete body, before other listeners receive the stream's `close` event. */
   readonly end: () => void
 }
 
 /**
- * Reads a response body from a node:http2 stream and detects truncation. Node does not: complete
- * and truncated bodies alike may or may not have an `end` event and an `rstCode` of 0.
+ * Reads a response body from a node:http2 stream and detects truncation. Node offers no reliable
+ * signal: neither the `end` event nor an `rstCode` of 0 distinguishes a complete body from a
+ * truncated one.
  */
 export class Http2ResponseBody {
   private readonly stream: ClientHttp2Stream
-  /** Set from the response head until the body ends or is cancelled. */
+  /** The body's handler. Undefined before `read`, and after the body ends or is cancelled. */
   private handler: Http2BodyHandler | undefined
   private hasEndStream = false
   private remainingBytes = Number.POSITIVE_INFINITY
@@ -50,7 +51,8 @@ export class Http2ResponseBody {
   /** Cancels the stream in both directions. The handler is not called again. */
   cancel(): void {
     this.handler = undefined
-    // Node 22 aborts if a stream that waits for trailers is closed while its frames are being read.
+    // Close asynchronously: Node 22 crashes if a stream that is waiting for trailers is closed
+    // while its frames are being parsed.
     setImmediate(() => this.stream.close(constants.NGHTTP2_CANCEL))
     // Node retains a cleanly closed stream until all its data has been read.
     this.stream.resume()

@@ -19,7 +19,7 @@ export class Http2Socket implements Flushable {
   private readonly output: SocketOutput
   private core: Core | undefined
   private isFlushScheduled = false
-  /** Why the socket failed. */
+  /** The socket's error, if it has failed. */
   error: Error | undefined
 
   constructor(socket: Socket, flusher: BatchFlusher) {

@@ -29,12 +29,12 @@ const RESETS_MAX = 100
 const UNREAD_BYTES_MAX = 6 * 1024 * 1024
 
 /**
- * If a request is cancelled after this long without any data from the service, the connection may
- * be dead.
+ * If a request is cancelled after this long without data from the service, the connection is
+ * presumed dead and is drained.
  */
 const SILENCE_MS = 1_000
 
-/** The timeout for the service's initial SETTINGS (RFC 9113 §3.4), which must allow a stream. */
+/** The timeout for the service to send SETTINGS (RFC 9113 §3.4) that allow at least one stream. */
 const SETTINGS_TIMEOUT_MS = 10_000
 
 const TICK_MS = 1_000
@@ -62,7 +62,8 @@ export interface Http2ConnectionOptions {
 
 /**
  * A multiplexed HTTP/2 connection (RFC 9113) to a service. It accepts no requests until the service
- * has advertised its stream limit, so that none is refused for exceeding it.
+ * has advertised its concurrent stream limit, so that no request is refused for exceeding the
+ * limit.
  */
 export class PooledHttp2Connection implements ConnectionHost {
   private readonly options: Http2ConnectionOptions
@@ -75,10 +76,14 @@ export class PooledHttp2Connection implements ConnectionHost {
   private resetCount = 0
   private unreadBytes = 0
   private lastUsedMs = performance.now()
-  /** When the first request was sent since data last arrived from the service. */
+  /**
+   * When the oldest request since the last data from the service was sent. Used to detect a dead
+   * connection.
+   */
   private silentSinceMs: number | undefined
   /**
-   * Whether a request has completed on this connection, so the service may have closed it as idle.
+   * Whether a request has completed on this connection. If so, a later failure may be an idle close
+   * by the service.
    */
   hasServed = false
 
@@ -90,7 +95,8 @@ export class PooledHttp2Connection implements ConnectionHost {
       streamsMax: options.streamsMax,
       headBytesMax: options.headBytesMax,
       headersMax: HEADERS_MAX,
-      // The windows and the budget already bound memory, so never reset a slow client's stream.
+      // Disable the buffer limit, so that a slow client's stream is never reset. Flow control
+      // already bounds memory use.
       heldBytesMax: Number.POSITIVE_INFINITY,
       budget: options.budget,
     }
@@ -145,14 +151,15 @@ export class PooledHttp2Connection implements ConnectionHost {
     const { isClosed } = stream
     stream.reset(code)
     if (isClosed) return
-    // The service may have become unreachable, and a dead connection must not get every request.
+    // Drain an unresponsive connection, so that new requests are not sent to a dead peer.
     const isSilent = performance.now() - (this.silentSinceMs ?? Infinity) > SILENCE_MS
     this.countReset()
     if (isSilent) this.retire()
   }
 
   /**
-   * Tracks body bytes that the service may discard. Pass a negative count once it has read them.
+   * Counts request body bytes that the service may discard unread. Pass a negative count once the
+   * service has read them.
    */
   countUnread(byteCount: number): void {
     this.unreadBytes += byteCount
@@ -163,7 +170,7 @@ export class PooledHttp2Connection implements ConnectionHost {
   streamClosed(cause: CloseCause | undefined): void {
     if (cause === undefined || cause.code === ErrorCode.none) this.hasServed = true
     else if (requiresHttp1(cause)) this.options.requiresHttp1()
-    // Node rejects requests with this code while other streams use up the session's memory.
+    // Node servers send ENHANCE_YOUR_CALM while other streams use up the session's memory.
     else if (cause.code === ErrorCode.enhanceYourCalm) this.retire()
     else this.countReset()
   }

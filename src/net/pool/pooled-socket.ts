@@ -5,7 +5,10 @@ import { readWithQuota, LoopQuota } from '../loop/loop-quota.ts'
 
 /** The current user of a pooled socket. */
 export interface PooledSocketHandler {
-  /** The client under which a new TLS handshake is queued. Users without one share a queue. */
+  /**
+   * The client's key in the fair queue for TLS handshakes. All handlers without a key share one
+   * queue.
+   */
   readonly client?: string
   /** Data was received. The buffer is reused after this call returns. */
   received(chunk: Uint8Array): void
@@ -23,8 +26,9 @@ type WriteCallback = (error?: Error | null) => void
 const PENDING_BYTES_MAX = 64 * 1024
 
 /**
- * After this many reads, a response is subject to the event-loop quota. Each TLS record is one
- * read, however small, so a service that writes a few bytes at a time could monopolize the loop.
+ * The number of reads after which a response becomes subject to the event-loop quota. Each TLS
+ * record is one read, however small, so a service that writes a few bytes at a time could otherwise
+ * monopolize the event loop.
  */
 const QUOTA_EXEMPT_READS = 64
 
@@ -35,7 +39,7 @@ const QUOTA_EXEMPT_READS = 64
  *     dialling ──▶ connected ──▶ (in use ⇄ idle) ──▶ closed
  */
 export class PooledSocket implements Flushable {
-  /** Undefined until connected. */
+  /** The underlying socket. Undefined until the dial completes. */
   socket: Socket | undefined
   private pendingWrites: (Uint8Array | string)[] = []
   private pendingBytes = 0
@@ -43,9 +47,15 @@ export class PooledSocket implements Flushable {
   /** Replaces the socket if the service turns out to have closed it before the first write. */
   private redial: (() => void) | undefined
   user: PooledSocketHandler | undefined
-  /** Whether the socket has served a request before, so the service may have closed it as idle. */
+  /**
+   * Whether the socket has served a request before. If so, a failure may be an idle close by the
+   * service.
+   */
   reused = false
-  /** While the socket waits for a handshake slot: whether its request may be sent twice. */
+  /**
+   * Whether the socket's request is safe to retry. Only used while the dial waits for a handshake
+   * slot.
+   */
   isReplayable = true
   idleSinceMs = 0
   /** The socket is not reused after this time. */
@@ -56,13 +66,19 @@ export class PooledSocket implements Flushable {
   receivedBytes = 0
   /** Whether the service has ever sent data on this socket. */
   hasReceived = false
-  /** The ID of the client connection that this socket is pinned to by connection-bound auth. */
+  /**
+   * The ID of the client connection that this socket is pinned to, after NTLM or Negotiate
+   * authentication.
+   */
   boundTo: string | undefined
-  /** Set after connection-bound auth from an unknown client connection, which forbids any reuse. */
+  /**
+   * Whether the socket must not be reused, because NTLM or Negotiate authenticated it for an
+   * unknown client connection.
+   */
   isUnreusable = false
   private readonly flusher: BatchFlusher
   private readonly quota: LoopQuota
-  /** The number of reads that make up `receivedBytes`. */
+  /** The number of reads since the socket was last taken from the pool. */
   private readCount = 0
   private onData: (chunk: Buffer) => void = () => {}
   private error: Error | undefined
@@ -113,8 +129,8 @@ export class PooledSocket implements Flushable {
   }
 
   /**
-   * Queues a write until the end of the event-loop iteration. A head and body written together are
-   * thus sent together, and back-to-back requests reach the service while it is still running.
+   * Queues a write until the end of the event-loop iteration. Headers and body are thus sent
+   * together, and consecutive requests reach the service in one batch.
    */
   write(bytes: Uint8Array | string): void {
     const socket = this.socket
@@ -139,7 +155,8 @@ export class PooledSocket implements Flushable {
     const socket = this.socket
     assert(socket !== undefined, 'only a connected socket can be detached')
     this.user = undefined
-    // Undo `deferWriteErrors`, so that the new owner sees write errors.
+    // Remove the overrides installed by `deferWriteErrors`, so that the new owner sees write
+    // errors.
     Reflect.deleteProperty(socket, '_write')
     Reflect.deleteProperty(socket, '_writev')
     this.removeListeners(socket)
@@ -168,7 +185,8 @@ export class PooledSocket implements Flushable {
   connect(socket: Socket): void {
     this.socket = socket
     this.deferWriteErrors(socket)
-    // Data on an idle socket must close it immediately, before another request can take it.
+    // Idle sockets bypass the quota: unexpected data must close the socket before another request
+    // can take it.
     const read = (chunk: Buffer): void => void this.read(chunk)
     const isExempt = (): boolean =>
       this.user === undefined || this.receivedBytes === 0 || this.readCount < QUOTA_EXEMPT_READS
@@ -203,9 +221,9 @@ export class PooledSocket implements Flushable {
   }
 
   /**
-   * Delays the first write to check for a FIN from the peer, for requests that must not be retried.
-   * A FIN that has already arrived is reported within two event-loop iterations. In that case
-   * `redial` transparently gets another socket.
+   * Delays the first write to detect a stale keep-alive connection. Used for requests that are not
+   * safe to retry. A FIN that has already arrived is noticed within two event-loop iterations, and
+   * `redial` then opens a replacement socket.
    */
   checkBeforeWriting(redial: () => void): void {
     this.redial = redial

@@ -50,7 +50,7 @@ async function start(reuse = 'all') {
   return { pool, ask, used, tls, freePlace: () => places.pop()?.() }
 }
 
-test('SocketPool: dials are queued, and a cancelled one is skipped', async () => {
+test('SocketPool: dials are queued, and a cancelled dial is skipped', async () => {
   const { ask, tls, freePlace } = await start()
   ask('noisy').pooled.destroy()
   const waiting = [ask('noisy'), ask('noisy')]
@@ -91,7 +91,7 @@ test('SocketPool: a connection that closes right after its release is not handed
   expect(pooled.socket).toBeUndefined()
 })
 
-test('SocketPool: a request that must not reuse connections does not take over a released one', async () => {
+test('SocketPool: a queued request that requires a new connection is not given a released connection', async () => {
   const { pool, ask, used } = await start('idempotent')
   const { pooled } = ask('quiet', false)
   pool.release(used)

@@ -117,7 +117,7 @@ test('PooledSocket: batches all writes of an event-loop iteration', async () => 
   expect(socket.writableLength).toBe(0)
 })
 
-test('SocketPool: skips but keeps a socket that has been idle too long for this request', async () => {
+test('SocketPool: a socket idle for too long for the current request is skipped but stays in the pool', async () => {
   const from = pool()
   const pooled = await dialled(from)
   from.release(pooled)
@@ -159,7 +159,7 @@ test('SocketPool: closes the oldest pinned socket when there are too many', asyn
   expect(socketOf(sockets[2]).destroyed).toBe(true)
 })
 
-test('SocketPool: does not reuse a socket authenticated by an unknown client', async () => {
+test('SocketPool: destroys a released socket that is marked as not reusable', async () => {
   const from = pool()
   const spent = await dialled(from)
   spent.isUnreusable = true
@@ -230,7 +230,7 @@ test('PooledSocket: delivers data received before a reset, and does not report t
   expect([user.text, user.events]).toEqual(['hilast words', ['broken']])
 })
 
-test('PooledSocket: reports nothing after destroy and detach', async () => {
+test('PooledSocket: emits no events after destroy() or detach()', async () => {
   const from = pool()
   const user = new Noting()
   const pooled = from.dial(user)
@@ -269,7 +269,7 @@ test('SocketPool: closes sockets above their maximum age', async () => {
   expect([socketOf(idle).destroyed, socketOf(used).destroyed]).toEqual([true, true])
 })
 
-test('SocketPool: sockets have different maximum ages up to the setting', async () => {
+test("SocketPool: each socket's maximum age is jittered, up to the configured value", async () => {
   vi.spyOn(performance, 'now').mockReturnValue(0)
   const from = pool({ ageMaxMs: 1_000 })
   const sockets = [await dialled(from), await dialled(from), await dialled(from)]
@@ -298,7 +298,7 @@ test.each([
   },
 )
 
-test('SocketPool: a non-idempotent request gets another socket after a FIN', async () => {
+test('SocketPool: a non-idempotent request is given a different socket if the pooled socket has received a FIN', async () => {
   const from = pool()
   const idle = await dialled(from)
   from.release(idle)
@@ -314,7 +314,7 @@ test('SocketPool: a non-idempotent request gets another socket after a FIN', asy
   expect([heard.toString(), user.events]).toEqual(['a head', []])
 })
 
-test('SocketPool: after the service closes an idle socket early, only non-idempotent requests dial a new one', async () => {
+test('SocketPool: after the service closes an idle socket early, only non-idempotent requests open a new connection', async () => {
   const from = pool()
   const [early, idle] = [await dialled(from), await dialled(from)]
   from.release(early)

@@ -22,7 +22,7 @@ export interface SocketPoolOptions {
   readonly address: HostPort
   /** Opens the TCP connections. The default dialer allows any address. */
   readonly dialer?: ServiceDialer
-  /** Defaults to DIAL_TIMEOUT_MS. */
+  /** The connect timeout. Defaults to DIAL_TIMEOUT_MS. */
   readonly dialTimeoutMs?: number
   /** Returns the TLS settings for each dial. Undefined for a plaintext service. */
   readonly tls: (() => ClientTls) | undefined
@@ -30,14 +30,17 @@ export interface SocketPoolOptions {
   readonly idleMax: number
   /** Idle sockets are closed after this time. */
   readonly idleTimeoutMs: number
-  /** The maximum age of a socket. 0 is no limit. */
+  /** The maximum connection age; 0 means unlimited. */
   readonly ageMaxMs: number
   /** Which requests may reuse a keep-alive connection. */
   readonly reuse: 'all' | 'idempotent' | 'none'
   /** The interval of TCP keep-alive probes. 0 disables them. */
   readonly keepAliveMs: number
   readonly flusher: BatchFlusher
-  /** While the service is known to offer HTTP/1.1, each handshake verifies that with ALPN. */
+  /**
+   * The cached result of probing the service for HTTP/1.1 support. While it is positive, each
+   * handshake revalidates it with ALPN.
+   */
   readonly offer?: Pick<Http1Offer, 'isOffered' | 'invalidate'> | undefined
   /** Limits concurrent handshakes with a TLS service. */
   readonly handshakes?: HandshakeQueue | undefined
@@ -63,8 +66,8 @@ export class SocketPool {
    */
   private readonly bound = new Map<string, PooledSocket>()
   /**
-   * Sockets whose dial waits for a handshake slot. Each may take over a connection that its client
-   * releases in the meantime.
+   * Sockets waiting for a TLS handshake slot. If the same client releases a connection in the
+   * meantime, a waiting socket reuses that connection instead.
    */
   private readonly queued = new FairQueue<PooledSocket>(Number.POSITIVE_INFINITY)
   /**
@@ -72,8 +75,8 @@ export class SocketPool {
    */
   private readonly readBuffer = Buffer.allocUnsafeSlow(READ_BYTES)
   /**
-   * The shortest idle time after which the service has closed a socket, and when that observation
-   * expires.
+   * The service's estimated keep-alive timeout: the shortest idle time after which it has closed a
+   * socket. The estimate expires at `earlyCloseExpiresAtMs`.
    */
   private earlyCloseMs = Number.POSITIVE_INFINITY
   private earlyCloseExpiresAtMs = 0
@@ -172,7 +175,7 @@ export class SocketPool {
     pooled.takeOver(released)
   }
 
-  /** Opens a new connection. Bytes that are written before it exists are queued. */
+  /** Opens a new connection. Writes are queued until it is established. */
   dial(user: PooledSocketHandler): PooledSocket {
     const pooled: PooledSocket = new PooledSocket(user, this.options.flusher, this.quota)
     pooled.closedIdle = () => this.recordIdleClose(pooled)
@@ -187,7 +190,10 @@ export class SocketPool {
     }
   }
 
-  /** Returns how long a socket may have been idle to carry a request that is not safe to retry. */
+  /**
+   * Returns the maximum idle time of a socket that may be reused for a request that is not safe to
+   * retry.
+   */
   private safeIdleMs(): number {
     const isKnown = performance.now() < this.earlyCloseExpiresAtMs
     return isKnown ? Math.min(SAFE_IDLE_MS, this.earlyCloseMs * EARLY_CLOSE_FRACTION) : SAFE_IDLE_MS
@@ -205,7 +211,7 @@ export class SocketPool {
     this.earlyCloseExpiresAtMs = nowMs + EARLY_CLOSE_TTL_MS
   }
 
-  /** Dials a connection that can leave the pool after a protocol upgrade. */
+  /** Dials a connection that can be detached from the pool after a protocol upgrade. */
   dialDetachable(user: PooledSocketHandler): PooledSocket {
     const pooled = new PooledSocket(user, this.options.flusher, this.quota)
     this.connect(pooled, undefined)
@@ -328,8 +334,8 @@ export class SocketPool {
     }
     if (this.queued.size > 0) {
       const client = pooled.user?.client ?? ''
-      // Deferred, because the exchange closes the socket if it finds extra bytes after the
-      // response.
+      // Hand the socket over asynchronously, because it may still be closed if extra bytes follow
+      // the response.
       setImmediate(() => this.handOverToQueued(client, pooled))
     }
     pooled.user = undefined
@@ -396,7 +402,7 @@ const SAFE_IDLE_MS = 1_000
 const EARLY_CLOSE_FRACTION = 0.1
 const EARLY_CLOSE_TTL_MS = 60_000
 
-/** The maximum age is shortened by a random fraction of up to this much. */
+/** Jitter for the maximum connection age, which is randomly shortened by up to this fraction. */
 const AGE_JITTER = 0.2
 
 const READ_BYTES = 64 * 1024

@@ -5,7 +5,7 @@ beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
 
 function connection(hasClientEnded: boolean) {
-  return { hasClientEnded, progress: 0, disappear: vi.fn<() => void>() }
+  return { hasClientEnded, progress: 0, resetAbandoned: vi.fn<() => void>() }
 }
 
 test('AbandonedConnections: resets only connections that are half-closed and idle', () => {
@@ -17,8 +17,8 @@ test('AbandonedConnections: resets only connections that are half-closed and idl
     busy.progress += 1
     vi.advanceTimersByTime(500)
   }
-  expect(silent.disappear).toHaveBeenCalled()
-  expect([open, busy].map(({ disappear }) => disappear.mock.calls.length)).toEqual([0, 0])
+  expect(silent.resetAbandoned).toHaveBeenCalled()
+  expect([open, busy].map(({ resetAbandoned }) => resetAbandoned.mock.calls.length)).toEqual([0, 0])
   clients.stop()
 })
 
@@ -30,9 +30,9 @@ test('AbandonedConnections: a client that has just half-closed gets a one-second
   vi.advanceTimersByTime(5_000)
   client.hasClientEnded = true
   vi.advanceTimersByTime(750)
-  expect(client.disappear).not.toHaveBeenCalled()
+  expect(client.resetAbandoned).not.toHaveBeenCalled()
   vi.advanceTimersByTime(500)
-  expect(client.disappear).toHaveBeenCalled()
+  expect(client.resetAbandoned).toHaveBeenCalled()
   clients.stop()
 })
 
@@ -44,6 +44,6 @@ test('AbandonedConnections: resets nothing before `start`', () => {
   clients.remove(client)
   clients.start()
   vi.advanceTimersByTime(60_000)
-  expect([client.disappear.mock.calls.length, clients.size]).toEqual([0, 0])
+  expect([client.resetAbandoned.mock.calls.length, clients.size]).toEqual([0, 0])
   clients.stop()
 })

@@ -25,7 +25,7 @@ test('the peer of an aborted socket sees a reset', async () => {
 
 test.each([
   ['has just ended', (socket: Socket) => void socket.end()],
-  ['ends behind bytes', (socket: Socket) => void socket.end('last words')],
+  ['ends after pending writes', (socket: Socket) => void socket.end('last words')],
 ])('closes a socket that %s', async (_name, end) => {
   const { socket } = await pair()
   end(socket)

@@ -5,8 +5,8 @@ import { getUnderlyingSocket } from './underlying-socket.ts'
 
 /**
  * Resets a connection (RST), so that the peer cannot mistake it for a clean close. For TLS, the
- * underlying TCP socket is reset. If that is not accessible, the missing close_notify still tells a
- * careful peer (RFC 8446 §6.1).
+ * underlying TCP socket is reset. If that socket is not accessible, the peer can still detect the
+ * abort from the missing close_notify (RFC 8446 §6.1).
  */
 export function abortSocket(socket: Socket): void {
   if (socket instanceof TLSSocket) {

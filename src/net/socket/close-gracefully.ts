@@ -3,7 +3,10 @@ import type { Socket } from 'node:net'
 /** The default time that a peer may keep sending after our last write. */
 const LINGER_MS = 2_000
 
-/** Roughly how much the peer may send while we linger. A flooding peer never stops on its own. */
+/**
+ * Approximately how many bytes to discard during a lingering close before destroying the socket.
+ * This cuts off a flooding peer.
+ */
 const LINGER_BYTES_MAX = 1_048_576
 const POLL_INTERVAL_MS = 50
 

@@ -6,12 +6,20 @@ function failed(syscall: string): Error {
 }
 
 test.each<[string, unknown, boolean]>([
-  ['a connection that was refused', failed('connect'), true],
+  ['a refused connection', failed('connect'), true],
   ['an unknown name', failed('getaddrinfo'), true],
-  ['a connection that broke', failed('read'), false],
-  ['a dial that caused another error', new Error('lost', { cause: failed('connect') }), true],
-  ['all addresses of a name', new AggregateError([failed('connect'), failed('connect')]), true],
-  ['an address that could be dialled', new AggregateError([failed('connect'), new Error()]), false],
+  ['a broken connection', failed('read'), false],
+  ['an error caused by a failed dial', new Error('lost', { cause: failed('connect') }), true],
+  [
+    'failed dials to all addresses of a host',
+    new AggregateError([failed('connect'), failed('connect')]),
+    true,
+  ],
+  [
+    'an AggregateError that includes another error',
+    new AggregateError([failed('connect'), new Error()]),
+    false,
+  ],
   ['no error at all', undefined, false],
 ])('isDialFailure: %s', (_name, error, expected) => {
   expect(isDialFailure(error)).toBe(expected)

@@ -10,8 +10,8 @@ export function joinSockets(a: Socket, b: Socket): void {
   ] as const) {
     socket.pipe(other)
     socket.on('error', () => socket.destroy())
-    // An abort must not look like a clean close. A socket that sent FIN and then rejects writes
-    // also counts as aborted, or the other side would keep writing forever.
+    // Propagate an abort as a reset, not a clean close. A socket that sent FIN and then rejects
+    // writes also counts as aborted; otherwise the other side would keep writing forever.
     const closed = (): void => {
       if (!socket.readableEnded || !socket.writableFinished) other.resetAndDestroy()
     }

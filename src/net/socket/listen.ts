@@ -2,7 +2,7 @@ import type { Server, Socket } from 'node:net'
 import { CodedError, errorCode } from '../../std/errors.ts'
 import { formatHostPort, type HostPort } from '../../std/host-port.ts'
 
-/** Listening on a port failed. The message suggests a fix. */
+/** The error for a failure to listen on a port. The message suggests a fix. */
 export class ListenError extends CodedError<'listen'> {
   override readonly name = 'ListenError'
 }
@@ -55,16 +55,16 @@ export function adoptConnection(server: Server, socket: Socket): void {
 }
 
 const PRIVILEGED_PORT_HINT =
-  'ports below 1024 need privileges: on Linux, give the service ' +
-  'AmbientCapabilities=CAP_NET_BIND_SERVICE, or lower net.ipv4.ip_unprivileged_port_start ' +
-  'with sysctl'
+  'ports below 1024 require privileges: on Linux, set ' +
+    'AmbientCapabilities=CAP_NET_BIND_SERVICE in the systemd unit, or lower the ' +
+    'net.ipv4.ip_unprivileged_port_start sysctl'
 
 /** Builds the error for a failed bind. `inUseHint` is the suggested fix if the port is in use. */
 export function listenError(
   address: HostPort,
   portName: string,
   cause: Error,
-  inUseHint = 'stop the process that uses it or choose another port',
+  inUseHint = 'stop the process that is using it, or choose another port',
 ): ListenError {
   return new ListenError('listen', explain(address, portName, cause, inUseHint), { cause })
 }
@@ -75,9 +75,9 @@ function explain(address: HostPort, portName: string, cause: Error, inUseHint: s
     case 'EADDRINUSE':
       return `${prefix}: port ${address.port} is already in use; ${inUseHint}`
     case 'EACCES':
-      return `${prefix}: not permitted; ${PRIVILEGED_PORT_HINT}`
+      return `${prefix}: permission denied; ${PRIVILEGED_PORT_HINT}`
     case 'EADDRNOTAVAIL':
-      return `${prefix}: this machine has no such address`
+      return `${prefix}: the address is not assigned to this machine`
     default:
       return `${prefix}: failed`
   }

@@ -5,13 +5,16 @@ import { getUnderlyingSocket } from './underlying-socket.ts'
 /** The event emitted on an accepted socket when another port takes it over. */
 export const MOVED = 'moved'
 
-/** Tells the port that accepted a connection to stop counting it. The connection stays open. */
+/**
+ * Removes a connection from the connection count of the port that accepted it. The connection stays
+ * open.
+ */
 export function moveConnection(socket: Socket): void {
   const accepted = getUnderlyingSocket(socket as TLSSocket) ?? socket
   accepted.emit(MOVED)
 }
 
-/** Calls `callback` once, when the connection closes or moves to another port. */
+/** Calls `callback` once, when the connection closes or is transferred to another port. */
 export function onceClosedOrMoved(socket: Socket, callback: () => void): void {
   const end = (): void => {
     socket.off('close', end).off(MOVED, end)

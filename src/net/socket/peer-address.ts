@@ -12,7 +12,10 @@ export function peerAddress({ remoteAddress = '' }: Socket): string {
   return remoteAddress.startsWith('::ffff:') ? remoteAddress.slice(7) : remoteAddress
 }
 
-/** Pairs a client IP with its source port, which is 0 unless the client is the socket's peer. */
+/**
+ * Returns a client's IP and source port. The port is 0 if the client is not the socket's direct
+ * peer.
+ */
 export function withPeerPort(socket: Socket, host: string): HostPort {
   return { host, port: host === peerAddress(socket) ? (socket.remotePort ?? 0) : 0 }
 }

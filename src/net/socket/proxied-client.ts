@@ -6,7 +6,10 @@ import { setPeer } from './peer-address.ts'
 export interface ProxiedClientOptions {
   /** The timeout for the PROXY protocol header; 0 disables it. */
   readonly timeoutMs: number
-  /** Receives whether a complete header was read. The connection must not be used otherwise. */
+  /**
+   * Called with whether a complete PROXY protocol header was read. If not, the connection must not
+   * be used.
+   */
   readonly done: (hasHeader: boolean) => void
 }
 

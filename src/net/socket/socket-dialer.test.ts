@@ -71,7 +71,7 @@ test('connects to the second address when the first is dead and the RTT is 300 m
   expect(network.at('192.0.2.1').destroyed).toBe(true)
 })
 
-test('an attempt keeps running after its delay has passed, and can still win', () => {
+test('a connection attempt continues after the next attempt starts, and is used if it connects first', () => {
   const network = new Network(['192.0.2.1', '192.0.2.2'])
   network.dial()
   vi.advanceTimersByTime(900)
@@ -80,7 +80,7 @@ test('an attempt keeps running after its delay has passed, and can still win', (
   expect(network.at('192.0.2.2').destroyed).toBe(true)
 })
 
-test('the delay between attempts grows', () => {
+test('the delay between connection attempts increases with each attempt', () => {
   const network = new Network(['192.0.2.1', '192.0.2.2', '192.0.2.3'])
   network.dial()
   vi.advanceTimersByTime(250 + 374)
@@ -89,7 +89,7 @@ test('the delay between attempts grows', () => {
   expect(network.tried).toHaveLength(3)
 })
 
-test('a failed attempt starts the next one immediately', async () => {
+test('a failed connection attempt starts the next attempt immediately', async () => {
   const network = new Network(['192.0.2.1', '192.0.2.2'])
   network.dial()
   await network.fail('192.0.2.1')
@@ -108,7 +108,7 @@ test.each([
   expect(network.outcomes).toEqual([network.at(live)])
 })
 
-test('an address that did not connect is still tried in the next dial, but last', () => {
+test('an address that failed to connect is tried last in the next dial', () => {
   const network = new Network(['192.0.2.1', '192.0.2.2'])
   network.dial()
   vi.advanceTimersByTime(250)
@@ -123,7 +123,7 @@ test('an address that did not connect is still tried in the next dial, but last'
   expect(network.tried).toEqual(['192.0.2.1'])
 })
 
-test('when all addresses fail, the dial fails with all of their errors, once', async () => {
+test('when all addresses fail, the dial reports one failure that contains every error', async () => {
   const network = new Network(['192.0.2.1', '192.0.2.2'])
   network.dial()
   await network.fail('192.0.2.1')

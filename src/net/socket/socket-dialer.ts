@@ -63,13 +63,14 @@ export interface DialerHost {
  */
 const ATTEMPT_DELAY_MS = 250
 /**
- * The delay grows with each attempt, so that a slow link is not loaded with all of them at once.
+ * The growth factor of the Connection Attempt Delay. Backing off keeps a slow link from being
+ * loaded with all attempts at once.
  */
 const ATTEMPT_DELAY_FACTOR = 1.5
 const ATTEMPT_DELAY_MAX_MS = 2_000
 /** Maximum number of addresses to try for one host name. */
 const ADDRESSES_MAX = 32
-/** How long an address is tried last after it failed to connect within its attempt delay. */
+/** How long an address is deprioritized after it failed to connect within its attempt delay. */
 const AVOID_MS = 60_000
 const AVOIDED_MAX = 1_024
 
@@ -93,14 +94,17 @@ const SYSTEM: DialerHost = {
  */
 export class SocketDialer {
   private readonly host: DialerHost
-  /** Maps each address to the time until which it is tried last. */
+  /** Maps each deprioritized address to the time until which it is tried last. */
   private readonly avoided = new BoundedMap<string, number>(AVOIDED_MAX)
 
   constructor(host: DialerHost = SYSTEM) {
     this.host = host
   }
 
-  /** Returns a function that cancels the dial, after which `done` is not called. */
+  /**
+   * Connects to `target`. Returns a function that cancels the dial, after which `done` is not
+   * called.
+   */
   dial(target: SocketAddress, options: SocketOptions, done: DialCallback): () => void {
     if ('path' in target) return dialPath(target.path, options, done)
     const family = isIP(target.host)
@@ -146,8 +150,8 @@ export class SocketDialer {
   }
 
   /**
-   * Keeps the resolver's order, but interleaves families (RFC 8305 §4) and puts avoided addresses
-   * last.
+   * Orders addresses for dialling. Keeps the resolver's order, but interleaves IPv4 and IPv6 (RFC
+   * 8305 §4) and puts deprioritized addresses last.
    */
   private sortAddresses(addresses: readonly LookupAddress[]): readonly LookupAddress[] {
     const first = addresses.filter(({ family }) => family === addresses[0]?.family)

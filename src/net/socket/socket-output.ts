@@ -3,7 +3,7 @@ import type { Socket } from 'node:net'
 /** Chunks up to this size are coalesced, which is cheaper than several writes. */
 const COALESCED_BYTES_MAX = 4_096
 
-/** A batch this large is flushed early, so that window updates keep the upstreams sending. */
+/** A batch is flushed early at this size, so that flow control does not stall the upstreams. */
 const BATCH_BYTES_MAX = 96 * 1024
 
 /** With this many unsent bytes the socket is congested, and streams queue their data instead. */

@@ -120,7 +120,7 @@ test('the window is replenished once the socket has accepted the data', async ()
   await stream.until(() => stream.consumedBytes === 1_000 + large)
 })
 
-test('a lost socket resets the stream and calls `closed`', async () => {
+test('a socket failure resets the stream and calls `closed`', async () => {
   let closed = 0
   const { stream, peer } = await spliced(() => {
     closed += 1
@@ -130,7 +130,7 @@ test('a lost socket resets the stream and calls `closed`', async () => {
   await expect.poll(() => closed).toBe(1)
 })
 
-test('a lost stream resets the socket, so truncation never looks like a clean close', async () => {
+test('a stream failure resets the socket, so truncation never looks like a clean close', async () => {
   const { peer, splice } = await spliced()
   const ended: string[] = []
   peer.on('end', () => ended.push('end'))

@@ -73,12 +73,18 @@ export class Splice implements StreamHandler, TrackedConnection {
     })
   }
 
-  /** Only meaningful if the client is on the stream side of the splice. */
+  /**
+   * Whether the client has half-closed. Only meaningful if the client is on the stream side of the
+   * splice.
+   */
   get hasClientEnded(): boolean {
     return this.stream.peerEnded
   }
 
-  /** Bytes written to the socket count only once the kernel has accepted them. */
+  /**
+   * The total bytes transferred in both directions. Written bytes count only once the kernel has
+   * accepted them.
+   */
   get progress(): number {
     const { bytesRead, bytesWritten, writableLength } = this.socket
     return bytesRead + bytesWritten - writableLength

@@ -11,12 +11,12 @@ import type { StreamHandler } from '../../yamux/session.ts'
 /** The idle time before TCP keep-alive probes are sent to the service. */
 const KEEP_ALIVE_MS = 15_000
 
-/** The service did not accept the connection in time. */
+/** The error for a connection to a service that timed out. */
 class ConnectTimeout extends CodedError<'connect-timeout'> {
   override readonly name = 'ConnectTimeout'
 }
 
-/** The dialer's policy forbids the target. The message is sent to the client. */
+/** The error for a target that the dialer's policy forbids. The message is sent to the client. */
 export class ForbiddenDial extends CodedError<'forbidden'> {
   override readonly name = 'ForbiddenDial'
 }
@@ -30,7 +30,7 @@ export interface TcpConnectionOptions {
   readonly timeoutMs: number
   /** Bytes to send to the service before the client's data. */
   readonly preface?: Uint8Array | undefined
-  /** The service accepted the connection. */
+  /** Called when the service has accepted the connection. */
   readonly connected?: (socket: Socket) => void
   /**
    * Called if the dialer forbids the target, which does not count as a failure. `closed` follows.
@@ -121,7 +121,7 @@ export class TcpConnection implements StreamHandler, TrackedConnection {
   }
 
   drain(): void {
-    // Nothing is written before the splice.
+    // No-op: nothing is written to the stream until the dial completes.
   }
 
   reset(error?: YamuxError): void {

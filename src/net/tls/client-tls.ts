@@ -34,8 +34,8 @@ export class ClientTls {
   /** Throws a TlsError when a certificate or key is invalid. */
   constructor(options: ClientTlsOptions = {}) {
     const { rootCas, cert, key, serverName, insecureSkipVerify = false } = options
-    if (cert !== undefined && key === undefined) throw new TlsError('key', 'missing key')
-    if (key !== undefined && cert === undefined) throw new TlsError('certificate', 'missing cert')
+    if (cert !== undefined && key === undefined) throw new TlsError('key', 'missing key: a client certificate requires its private key')
+    if (key !== undefined && cert === undefined) throw new TlsError('certificate', 'missing cert: a private key requires its client certificate')
     this.hasCertificate = cert !== undefined
     this.serverName = serverName
     this.rejectUnauthorized = !insecureSkipVerify
@@ -74,6 +74,6 @@ function createContext(options: SecureContextOptions): SecureContext {
   try {
     return createSecureContext(options)
   } catch (cause) {
-    throw new TlsError('certificate', 'root CAs, certificate or key cannot be used', { cause })
+    throw new TlsError('certificate', 'invalid root CAs, client certificate or key', { cause })
   }
 }

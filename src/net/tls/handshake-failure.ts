@@ -16,7 +16,7 @@ export interface HandshakeFailure {
 const BY_REASON: readonly (readonly [RegExp, string])[] = [
   [/peer did not return a certificate/, 'no client certificate'],
   [/alert (unknown ca|bad certificate|certificate)/, 'the client does not trust the certificate'],
-  [/unsupported protocol|no shared cipher/, 'no TLS version or cipher in common'],
+  [/unsupported protocol|no shared cipher/, 'the client and server have no TLS version or cipher in common'],
   [/no application protocol/, 'the client does not offer HTTP/1.1'],
 ]
 
@@ -48,7 +48,7 @@ function describeReason(error: Error, socket: TLSSocket, hadNoCertificate: boole
   if (hadNoCertificate && WITHOUT_CERTIFICATE.test(error.message)) {
     return socket.servername
       ? `no certificate for ${socket.servername} yet; see piko status certificates`
-      : 'the client sent no SNI, and the port has no tls.cert'
+      : 'the client names no host (SNI), and the port has no tls.cert'
   }
   // Node sets this to a code such as CERT_HAS_EXPIRED when it verifies the client certificate.
   const verifyError: unknown = socket.authorizationError

@@ -32,22 +32,37 @@ type Row = readonly [
 const CODES = { cert: 'certificate', key: 'key', clientCas: 'authorities' } as const
 
 test.each<Row>([
-  ['no certificate', 'cert', 'no PEM', 'is no PEM certificate'],
-  ['a key for a certificate', 'cert', key, 'is no PEM certificate'],
-  ['a chain that is cut off', 'cert', chain.slice(0, -100), 'number 2 is cut off or damaged'],
-  ['a chain with a hole', 'cert', leaf + authority.pem.replace(/\n.*/, ''), 'number 2 is cut off'],
-  ['a chain in the wrong order', 'cert', authority.pem + leaf, 'wrong order; put certificate 2'],
+  ['no certificate', 'cert', 'no PEM', 'is not a PEM certificate'],
+  ['a key instead of a certificate', 'cert', key, 'is not a PEM certificate'],
+  ['a truncated chain', 'cert', chain.slice(0, -100), 'certificate 2 is truncated or corrupt'],
+  [
+    'a chain with a missing line',
+    'cert',
+    leaf + authority.pem.replace(/\n.*/, ''),
+    'certificate 2 is truncated',
+  ],
+  [
+    'a chain in the wrong order',
+    'cert',
+    authority.pem + leaf,
+    'wrong order; certificate 2 matches the key and must come first',
+  ],
   ['a certificate in DER', 'cert', new X509Certificate(leaf).raw, 'openssl x509 -inform der'],
   ['a huge file', 'cert', Buffer.alloc(5 << 20), 'is larger than 4 MiB'],
-  ['no key', 'key', leaf, 'is no PEM private key'],
-  ['a key that is cut off', 'key', key.slice(0, 100), 'cut off'],
+  ['no key', 'key', leaf, 'is not a PEM private key'],
+  ['a truncated key', 'key', key.slice(0, 100), 'truncated'],
   ['a key in DER', 'key', keyDer, 'openssl pkey -inform der'],
-  ['a passphrase', 'key', locked('pkcs8'), 'has a passphrase'],
-  ['a passphrase in the old form', 'key', locked('sec1'), 'has a passphrase'],
-  ['the key of another', 'key', readFileSync(another.key), `is not the key of ${own.cert}`],
-  ['no authorities', 'clientCas', 'no PEM', 'holds no PEM certificate'],
-  ['authorities that are cut off', 'clientCas', chain.slice(0, -30), 'number 2 is cut off'],
-  ['authorities in DER', 'clientCas', new X509Certificate(leaf).raw, 'is binary (DER)'],
+  ['an encrypted key', 'key', locked('pkcs8'), 'has a passphrase'],
+  ['an encrypted key in the legacy format', 'key', locked('sec1'), 'has a passphrase'],
+  [
+    'a mismatched key',
+    'key',
+    readFileSync(another.key),
+    `does not match the certificate in ${own.cert}`,
+  ],
+  ['no CA certificates', 'clientCas', 'no PEM', 'does not contain a PEM certificate'],
+  ['truncated CA certificates', 'clientCas', chain.slice(0, -30), 'certificate 2 is truncated'],
+  ['CA certificates in DER', 'clientCas', new X509Certificate(leaf).raw, 'is binary (DER)'],
 ])('ServerTls: the error names the file and the cause: %s', (_name, setting, content, said) => {
   const file = written('wrong', content)
   const load = () => new ServerTls({ ...own, clientCas: '', [setting]: file })
@@ -70,8 +85,8 @@ test.each<readonly [string, (pem: string) => string | Buffer]>([
   ['CRLF', (pem) => pem.replaceAll('\n', '\r\n')],
   ['CR', (pem) => pem.replaceAll('\n', '\r')],
   ['blank lines and indentation', (pem) => pem.replaceAll('\n', ' \n\n  ')],
-  ['quotes and escaped line ends', (pem) => JSON.stringify(pem)],
-  ['no line end between files', (pem) => pem.replace('-\n-', '--')],
+  ['quotes and escaped newlines', (pem) => JSON.stringify(pem)],
+  ['no newline between files', (pem) => pem.replace('-\n-', '--')],
   ['a comment in Latin-1', (pem) => Buffer.from(`Z\xfcrich\n${pem}`, 'latin1')],
   ['a block in a comment', (pem) => authority.pem.replace(/^(?=.)/gm, '# ') + pem],
 ])('readCertificate: tolerates %s', (_name, saved) => {
@@ -87,7 +102,7 @@ test('readCertificate: one file may hold the key and the chain', () => {
 })
 
 test.each([
-  ['a damaged chain', readFileSync(another.cert, 'utf8') + leaf.slice(0, 300), another.key],
+  ['a corrupt chain', readFileSync(another.cert, 'utf8') + leaf.slice(0, 300), another.key],
   ['no host name', readFileSync(unnamed.cert, 'utf8'), unnamed.key],
 ])('ServerTls: reloading with %s keeps the current certificate', (_name, cert, keyPath) => {
   const files = { cert: written('b.pem', leaf), key: written('b.key', key) }

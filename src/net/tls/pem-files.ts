@@ -21,7 +21,7 @@ export interface LoadedCertificate {
   readonly names: ReadonlySet<string>
 }
 
-/** More than ten times the size of a bundle of all public CAs. */
+/** Maximum PEM file size, more than ten times the size of a bundle of all public CAs. */
 const FILE_MIB_MAX = 4
 
 /** A PEM file, with the name of its setting for error messages, such as `client cas`. */
@@ -42,9 +42,9 @@ export function readCertificate(paths: CertificateFiles): LoadedCertificate {
   const [leaf] = certificates
   const keyIndex = certificates.findIndex((certificate) => certificate.checkPrivateKey(privateKey))
   if (leaf === undefined || keyIndex === -1)
-    throw pemFileError(keyFile, `is not the key of ${paths.cert}`)
+    throw pemFileError(keyFile, `does not match the certificate in ${paths.cert}`)
   if (keyIndex > 0) {
-    const hint = `put certificate ${keyIndex + 1}, which belongs to the key, first`
+    const hint = `certificate ${keyIndex + 1} matches the key and must come first`
     throw pemFileError(certFile, `has its chain in the wrong order; ${hint}`)
   }
   wrapErrors(certFile, 'cannot be used for TLS', () => createSecureContext({ cert, key }))
@@ -75,14 +75,14 @@ function readCertificates(file: PemFile): { pem: Buffer; certificates: X509Certi
   const blocks = readBlocks(file).filter(
     ({ label }) => !/KEY|PARAMETERS|CRL|REQUEST|PKCS/.test(label),
   )
-  const verb = file.code === 'authorities' ? 'holds' : 'is'
-  if (blocks.length === 0) throw pemFileError(file, `${verb} no PEM certificate`)
+  const verb = file.code === 'authorities' ? 'does not contain' : 'is not'
+  if (blocks.length === 0) throw pemFileError(file, `${verb} a PEM certificate`)
   const certificates = blocks.map(({ pem = '' }, index) => {
     try {
       return new X509Certificate(pem)
     } catch {
-      const which = `number ${index + 1} is cut off or damaged`
-      throw pemFileError(file, `holds a broken certificate: ${which}; copy the file again`)
+      const which = `certificate ${index + 1} is truncated or corrupt`
+      throw pemFileError(file, `is invalid: ${which}; copy the file again`)
     }
   })
   return { pem: Buffer.from(blocks.map(({ pem }) => pem).join('')), certificates }
@@ -90,7 +90,7 @@ function readCertificates(file: PemFile): { pem: Buffer; certificates: X509Certi
 
 function readKey(file: PemFile): { pem: Buffer; privateKey: KeyObject } {
   const block = readBlocks(file).find(({ label }) => label.endsWith('PRIVATE KEY'))
-  if (block === undefined) throw pemFileError(file, 'is no PEM private key')
+  if (block === undefined) throw pemFileError(file, 'is not a PEM private key')
   if (block.isEncrypted) {
     throw pemFileError(file, `has a passphrase; remove it with openssl pkey -in ${file.path}`)
   }
@@ -106,7 +106,7 @@ function readBlocks(file: PemFile): PemBlock[] {
   }
   if (isDer(content.bytes)) {
     const command = `openssl ${file.code === 'key' ? 'pkey' : 'x509'} -inform der`
-    const hint = `convert it with ${command}, or a .pfx file with openssl pkcs12 -nodes`
+    const hint = `convert it with ${command}, or use openssl pkcs12 -nodes for a .pfx file`
     throw pemFileError(file, `is binary (DER), not PEM; ${hint}`)
   }
   // Comments in CA bundles may use any encoding.
@@ -116,7 +116,7 @@ function readBlocks(file: PemFile): PemBlock[] {
 
 const READ_FAILURES: Readonly<Record<string, string>> = {
   ENOENT: 'does not exist',
-  EACCES: 'may not be read by this user',
+  EACCES: 'is not readable: permission denied',
   EISDIR: 'is a directory',
 }
 

@@ -1,7 +1,9 @@
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 
-/** A socket's native handle. It is a Node internal, and Node 20 lacks this method. */
+/**
+ * A socket's native handle, which is a Node internal. `hasPendingRead` does not exist in Node 20.
+ */
 interface Handle {
   hasPendingRead?: () => boolean
 }

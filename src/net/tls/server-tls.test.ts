@@ -49,7 +49,7 @@ describe.each(['TLSv1.2', 'TLSv1.3'])('%s', (maxVersion) => {
     ['port', {}, { port: 'admin' }],
     ['secret', {}, { secret: 'other' }],
     ['private key', authority.issue(), {}],
-    ['set of authorities', { clientCas: stranger.cert }, {}],
+    ['set of CAs', { clientCas: stranger.cert }, {}],
   ])(
     'session tickets: a ticket is rejected by a server with a different %s',
     async (_, changed, changedScope) => {
@@ -68,7 +68,7 @@ describe.each(['TLSv1.2', 'TLSv1.3'])('%s', (maxVersion) => {
     }
   })
 
-  test('session tickets: tickets expire when the keys rotate, and servers agree on the next keys', async () => {
+  test('session tickets: tickets expire when the keys rotate, and all servers derive the same new keys', async () => {
     const startMs = Date.now() - (Date.now() % TICKET_PERIOD_MS)
     setClock(startMs)
     const [one, other] = [await listen(), await listen()]
@@ -80,7 +80,7 @@ describe.each(['TLSv1.2', 'TLSv1.3'])('%s', (maxVersion) => {
     expect(await resumes(one, other)).toBe(true)
   })
 
-  test('session tickets: replacing the client CA invalidates old sessions, and new ones are shared', async () => {
+  test('session tickets: replacing the client CA invalidates old sessions, and new sessions resume across servers', async () => {
     setClock()
     const clientCas = new TestAuthority().cert
     copyFileSync(authority.cert, clientCas)

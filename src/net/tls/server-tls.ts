@@ -19,7 +19,10 @@ import {
 import { TlsError } from './tls-error.ts'
 import { MIN_TLS_VERSION, TLS_CIPHERS } from './tls-versions.ts'
 
-/** Paths to PEM files; '' means unset. Without `cert`, handshakes for unknown names fail. */
+/**
+ * Paths to a port's PEM files. An empty string means unset. Without `cert`, handshakes for unknown
+ * SNI names fail.
+ */
 export interface ServerTlsFiles extends CertificateFiles {
   /** CAs for client certificates. If set, clients must present a certificate (mTLS). */
   readonly clientCas: string
@@ -75,13 +78,14 @@ export class ServerTls {
     this.current = load(files)
   }
 
-  /** Undefined without `cert`. */
+  /** The default certificate. Undefined if `cert` is not set. */
   get certificate(): LoadedCertificate | undefined {
     return this.current.certificate
   }
 
   /**
-   * Whether a handshake was bound to fail because SNI was missing or unmatched, with no fallback.
+   * Whether no certificate was available for a handshake: SNI was missing or unmatched, and there
+   * is no default certificate.
    */
   hadNoCertificate(socket: TLSSocket): boolean {
     return (
@@ -110,7 +114,8 @@ export class ServerTls {
   }
 
   /**
-   * Returns the context for an SNI name, or undefined for the default. All use the same client CAs.
+   * Returns the TLS context for an SNI name, or undefined to use the default. All contexts use the
+   * same client CAs.
    */
   private async contextFor(name: string): Promise<SecureContext | undefined> {
     const pair = await this.certificateFor(name)
@@ -126,7 +131,8 @@ export class ServerTls {
     this.servers.add(server)
     server.once('close', () => this.servers.delete(server))
     this.setTicketKeys()
-    // Check per connection instead of on a timer: the clock may jump, and all nodes must follow it.
+    // Check for ticket key rotation on each connection instead of on a timer, so that all nodes
+    // follow wall-clock jumps.
     server.prependListener('connection', () => {
       if (currentTicketPeriod() !== this.ticketPeriod) this.setTicketKeys()
     })

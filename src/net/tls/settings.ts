@@ -92,13 +92,13 @@ export function serverTlsSection(
       ifEmpty: 'harmless',
       help:
         'Additional certificates, selected by SNI. An exact name takes precedence over a ' +
-        'wildcard. cert is used for all other names.',
+          'wildcard. The default certificate (`cert`) is used for all other names.',
     }),
     acme: flag({
       ifEmpty: 'deliberate',
       help:
-        'Obtain certificates from the CA configured in acme, for names not covered by cert ' +
-        'or certs. Enables TLS.',
+        'Obtain certificates from the CA configured in the `acme` section, for names not ' +
+          'covered by `cert` or `certs`. Enables TLS.',
     }),
     clientCas: path({
       ifEmpty: 'deliberate',
@@ -108,7 +108,7 @@ export function serverTlsSection(
     }),
     client,
     enabled: flag({
-      deprecated: 'cert turns TLS on',
+      deprecated: 'TLS is enabled by setting cert',
       help:
         'Accepted for compatibility with early versions. Setting it without a certificate is ' +
         'an error.',
@@ -124,16 +124,16 @@ export function serverTlsSection(
     ],
     *check(tls) {
       yield* checkCertAndKeySet(tls)
-      if (tls.enabled && !hasTls(tls)) yield { at: 'enabled', text: 'missing cert' }
+      if (tls.enabled && !hasTls(tls)) yield { at: 'enabled', text: 'missing cert: "enabled" is true, but "cert" is not set' }
       const duplicate = tls.certs.find(({ cert }, i) =>
         tls.certs.some((c, j) => j < i && c.cert === cert),
       )
       if (duplicate !== undefined)
-        yield { at: 'certs', text: `certs lists ${duplicate.cert} twice` }
+        yield { at: 'certs', text: `"certs" lists ${duplicate.cert} twice` }
       if (tls.cert !== '' || tls.key !== '' || tls.acme) return
-      if (tls.clientCas !== '') yield { at: 'client_cas', text: 'missing cert' }
+      if (tls.clientCas !== '') yield { at: 'client_cas', text: 'missing cert: "client_cas" requires "cert"' }
       if (tls.certs.length > 0) {
-        yield { at: 'certs', text: 'missing cert, which is the fallback for all other names' }
+        yield { at: 'certs', text: 'missing cert: "certs" requires "cert" as the default certificate' }
       }
     },
   })
@@ -156,9 +156,9 @@ export function proxyTlsSection(client: ReturnType<typeof clientTlsSection>) {
   const passthrough = choice(['off', 'on', 'unauthenticated'], {
     help:
       'Pass TLS connections for `piko agent tls` endpoints through to the service, which ' +
-      'terminates TLS. Piko cannot read this traffic and does not check tokens. On a port ' +
-      'that requires tokens or client certificates, the value must be unauthenticated. The ' +
-      'port needs no certificate of its own for passthrough.',
+        'terminates TLS. Piko cannot read this traffic and does not check tokens. On a port ' +
+        'that requires tokens or client certificates, use `unauthenticated` instead of `on`. ' +
+        'Passthrough does not require a certificate on the port.',
   })
   return section(
     { ...fields, passthrough },
@@ -176,12 +176,12 @@ export function proxyTlsSection(client: ReturnType<typeof clientTlsSection>) {
 
 /** The validation error for `passthrough: on` on a port that requires `credentials`. */
 export function passthroughAuthError(credentials: string): string {
-  return `passthrough does not check ${credentials}: use the value unauthenticated`
+  return `passthrough does not check ${credentials}: set it to "unauthenticated" to allow this`
 }
 
 function* checkCertAndKeySet({ cert, key }: { cert: string; key: string }): Iterable<Diagnostic> {
-  if (cert === '' && key !== '') yield { at: 'key', text: 'missing cert' }
-  if (key === '' && cert !== '') yield { at: 'cert', text: 'missing key' }
+  if (cert === '' && key !== '') yield { at: 'key', text: 'missing cert: "key" is set, but "cert" is not' }
+  if (key === '' && cert !== '') yield { at: 'cert', text: 'missing key: "cert" is set, but "key" is not' }
 }
 
 function* checkCertificateFiles(

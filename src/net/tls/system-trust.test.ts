@@ -32,7 +32,7 @@ function added(env: Record<string, string>, places = NOWHERE): string[] {
   return all.slice(own.size)
 }
 
-test("the first existing system bundle is trusted in addition to Node's CAs", () => {
+test("the first system CA bundle found is trusted in addition to Node's built-in CAs", () => {
   const bundles = [join(folder, 'none'), file('a.crt', first), file('b.crt', second)]
   expect(added({}, { files: bundles, directories: [] })).toEqual([first])
 })
@@ -66,7 +66,7 @@ test('NODE_EXTRA_CA_CERTS adds to the trusted CAs', () => {
   expect(added({ NODE_EXTRA_CA_CERTS: extra }, places)).toEqual([first, second])
 })
 
-test('corrupt, missing and oversized files are skipped', () => {
+test('corrupt, missing and oversized CA files are skipped', () => {
   const broken = '-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n'
   const large = file('large.crt', `${first}\n${' '.repeat(1024 * 1024)}`)
   expect(added({ SSL_CERT_FILE: file('broken.crt', `${broken}${first}`) })).toEqual([first])

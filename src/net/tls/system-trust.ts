@@ -29,7 +29,7 @@ export interface TrustLocations {
 type Environment = Readonly<Record<string, string | undefined>>
 
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g
-/** About four times the size of a bundle of the public CAs. */
+/** Maximum CA bundle size, about four times the size of a bundle of all public CAs. */
 const FILE_BYTES_MAX = 1024 * 1024
 const ENTRIES_MAX = 2_000
 const CERTIFICATES_MAX = 2_000
@@ -61,7 +61,8 @@ function* systemCertificates(env: Environment, { files, directories }: TrustLoca
     for (const entry of listDirectory(path)) yield* extractCertificates(read(join(path, entry)))
   }
   yield* extractCertificates(read(env['NODE_EXTRA_CA_CERTS'] ?? ''))
-  // macOS and Windows have no such files; newer versions of Node read their trust stores.
+  // macOS and Windows have no CA bundle files, but newer versions of Node can read their trust
+  // stores.
   if (process.platform !== 'linux' && 'getCACertificates' in tls) {
     yield* (tls.getCACertificates as (kind: string) => string[])('system')
   }
@@ -75,7 +76,7 @@ function readFirst(paths: readonly string[]): string {
   return ''
 }
 
-/** Returns '' if the file is missing, or too large to be a CA bundle. */
+/** Reads a CA bundle. Returns an empty string if the file is missing or too large. */
 function read(path: string): string {
   try {
     const stats = statSync(path)

@@ -23,7 +23,10 @@ export class TlsDialer {
     this.alpn = protocol === undefined ? {} : { ALPNProtocols: [protocol] }
   }
 
-  /** Returns a function that cancels the dial, after which `done` is not called. */
+  /**
+   * Connects to `target` over TLS. Returns a function that cancels the dial, after which `done` is
+   * not called.
+   */
   dial(target: SocketAddress, options: SocketOptions, done: DialCallback): () => void {
     let socket: TLSSocket | undefined
     const cancel = this.dialer.dial(target, options, (outcome) => {

@@ -1,4 +1,4 @@
-/** Older versions are insecure (RFC 8996). */
+/** The minimum TLS version. Older versions are insecure (RFC 8996). */
 export const MIN_TLS_VERSION = 'TLSv1.2'
 
 /**

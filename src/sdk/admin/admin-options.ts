@@ -40,6 +40,6 @@ function parseHttpUrl(text: string): URL {
   if (url?.protocol === 'http:' || url?.protocol === 'https:') return url
   throw new PikoError(
     'invalid-option',
-    `url: ${redactUrl(text)} is neither an http nor an https URL`,
+    `url: ${redactUrl(text)} is not an http or https URL`,
   )
 }

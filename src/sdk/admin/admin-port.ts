@@ -12,7 +12,8 @@ import { createAbortError } from '../connect/connect-target.ts'
 import { PikoError } from '../connect/piko-error.ts'
 
 /**
- * Larger than the status responses of the biggest clusters, but below V8's maximum string length.
+ * Maximum response size. It exceeds the status response of the largest clusters, but is below V8's
+ * maximum string length.
  */
 const RESPONSE_BYTES_MAX = 256 * 1024 * 1024
 
@@ -21,7 +22,7 @@ export interface AdminTarget extends RouteTarget {
   /** The http or https base URL. Request paths are relative to it. */
   readonly url: URL
   readonly token?: TokenSource | undefined
-  /** Timeout for a response to start, and for any stall while its body is read. */
+  /** Timeout for the response headers, and idle timeout while reading the body. */
   readonly timeoutMs: number
   /** Aborts all requests made with `read` and `open`. */
   readonly signal?: AbortSignal | undefined
@@ -31,13 +32,13 @@ export interface AdminTarget extends RouteTarget {
 export interface AdminRequest {
   /** The HTTP method. Defaults to GET. */
   readonly method?: string
-  /** The path, such as `api/v1/endpoints`. Names in it must be percent-encoded. */
+  /** The request path, such as `api/v1/endpoints`. Path parameters must be percent-encoded. */
   readonly path: string
   readonly query?: Readonly<Record<string, string | number | undefined>>
   readonly headers?: Readonly<Record<string, string>>
   /** The request body, sent as JSON. */
   readonly body?: unknown
-  /** How long the node was asked to wait (long polling). Added to the timeout. */
+  /** The long-polling wait requested from the node. It is added to the request timeout. */
   readonly waitMs?: number
 }
 
@@ -93,7 +94,7 @@ export class AdminPort {
     const removeAbortHook = onAbort(signal, () => attempt.abort())
     const timeoutError = new DialError(
       'network',
-      `no response from ${url.origin} in ${timeoutMs} ms`,
+      `no response from ${url.origin} within ${timeoutMs} ms`,
     )
     const timer = setTimeout(() => attempt.abort(timeoutError), timeoutMs)
     try {
@@ -135,7 +136,7 @@ function toAdminError(caught: unknown, { url, tls }: AdminTarget): PikoError {
   const { message, status, error, cause } = caught
   const port = inferPortFromError(caught)
   if (port !== undefined && port !== 'admin') {
-    const advice = `set the URL to its ${describePort('admin')}`
+    const advice = `change the URL to the node's ${describePort('admin')}`
     return new PikoError('rejected', `${url.host} is the ${port} port of a Piko node; ${advice}`)
   }
   // Only a node sends a JSON error body.

@@ -8,7 +8,7 @@ export interface ServerSentEvent {
   readonly data: string
 }
 
-/** About a hundred times the size of the largest event that a node sends. */
+/** Maximum event length: about 100 times the largest event that a node sends. */
 const EVENT_CHARACTERS_MAX = 4 * 1024 * 1024
 
 /** An incremental parser for server-sent events (WHATWG HTML §9.2.6). */
@@ -19,7 +19,7 @@ export class EventParser {
   read(chunk: string): readonly ServerSentEvent[] {
     const blocks = (this.buffer + chunk).split(/\r?\n\r?\n/)
     this.buffer = blocks.pop() ?? ''
-    if (this.buffer.length > EVENT_CHARACTERS_MAX) throw new RangeError('an event is too long')
+    if (this.buffer.length > EVENT_CHARACTERS_MAX) throw new RangeError('server-sent event exceeds the size limit')
     return blocks.flatMap((block) => {
       const event = parseBlock(block)
       return event.id === undefined && event.data === '' ? [] : [event]

@@ -22,8 +22,8 @@ export interface EventFilter {
 /** Options for `events`. */
 export interface EventOptions extends AdminOptions, EventFilter {
   /**
-   * Resumes after the event with this ID. Nodes retain 5,000 events. Events from up to ten seconds
-   * before it may be delivered again.
+   * An event ID to resume after. Nodes retain the last 5,000 events. Events from up to ten seconds
+   * before this ID may be delivered again.
    */
   readonly after?: string | undefined
   /** How many past events to yield first, if `after` is not set. Default: 0. */
@@ -36,8 +36,8 @@ export interface EventOptions extends AdminOptions, EventFilter {
 const IDLE_TIMEOUT_MS = 40_000
 
 /**
- * How many event IDs to keep for deduplication, since another node may repeat recent events.
- * Matches the number that each node retains.
+ * How many event IDs to keep for deduplication, since a different node may resend recent events
+ * after a reconnect. Matches the number of events that each node retains.
  */
 const SEEN_IDS_MAX = 5_000
 
@@ -105,7 +105,7 @@ async function* readEventStream(
     for (;;) {
       // The timer runs only while waiting for the node, not while the application handles an event.
       const idleTimer = setTimeout(
-        () => response.destroy(new PikoError('connection-lost', 'the node has gone silent')),
+        () => response.destroy(new PikoError('connection-lost', 'the event stream timed out: no data from the node')),
         IDLE_TIMEOUT_MS,
       )
       const chunk = await chunks.next().finally(() => clearTimeout(idleTimer))

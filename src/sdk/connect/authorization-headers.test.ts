@@ -13,7 +13,7 @@ test('buildAuthorizationHeaders: sends the token as a bearer token', async () =>
   expect(await buildAuthorizationHeaders(undefined, DEADLINE)).toEqual({})
 })
 
-test('buildAuthorizationHeaders: calls a token function every time', async () => {
+test('buildAuthorizationHeaders: calls the token function on every call, without caching', async () => {
   let count = 0
   const token = async () => `token-${(count += 1)}`
   for (const expected of ['Bearer token-1', 'Bearer token-2']) {

@@ -3,7 +3,10 @@ import type { Enrollment, TokenSource } from './connect-options.ts'
 import { onAbort } from './abort-hooks.ts'
 import { PikoError } from './piko-error.ts'
 
-/** Visible ASCII only (RFC 9110 §5.5), so that a token cannot inject another header. */
+/**
+ * Matches a valid token. Only visible ASCII is allowed (RFC 9110 §5.5), which prevents header
+ * injection.
+ */
 const TOKEN = /^[\x21-\x7e]+$/
 
 export interface TokenDeadline {
@@ -33,7 +36,7 @@ export async function buildAuthorizationHeaders(
       `token: is the placeholder ${text}, which was not replaced`,
     )
   }
-  // Keep the token out of the message, since most of it may be valid.
+  // Do not include the token in the error message: it may be a real secret with one bad character.
   if (!TOKEN.test(text)) {
     throw new PikoError('invalid-option', 'token: contains invalid characters')
   }
@@ -51,7 +54,7 @@ async function callTokenFunction(
   let timer: NodeJS.Timeout | undefined
   let removeAbortHook = (): void => {}
   const deadline = new Promise<never>((_resolve, reject) => {
-    const timeoutMessage = `the token function took over ${timeoutMs} ms`
+    const timeoutMessage = `the token function timed out after ${timeoutMs} ms`
     timer = setTimeout(() => reject(new PikoError('token-failed', timeoutMessage)), timeoutMs)
     removeAbortHook = onAbort(signal, () => reject(new PikoError('aborted')))
   })

@@ -10,7 +10,9 @@ export interface Credentials {
   readonly isEnrolled?: boolean
 }
 
-/** The JWT claims quoted in the advice. The token is not verified here. */
+/**
+ * The JWT claims that troubleshooting hints may quote. They are read without verifying the token.
+ */
 interface QuotedClaims {
   readonly exp?: number
   readonly nbf?: number
@@ -24,9 +26,12 @@ interface QuotedClaims {
 
 const HOST_ADVICE =
   'the piko.hosts claim of connect.token must include the host; if the server has tenants, ' +
-  'so must the tenant’s hosts'
+    'the tenant’s "hosts" setting must include it too'
 
-/** Returns the advice as a log field, or no fields if there is none. */
+/**
+ * Returns the troubleshooting hint for a rejection as an `advice` log field, or an empty object if
+ * there is no hint.
+ */
 export function toAdviceField(
   reason: PikoError,
   credentials: Credentials,
@@ -47,8 +52,8 @@ export function getAdvice(reason: PikoError, credentials: Credentials): string |
   if (credentials.isEnrolled === true && text !== 'unknown tenant') {
     if (text !== 'endpoint not permitted') return undefined
     // The token may predate an operator's change, so do not quote its endpoint patterns.
-    const remedy = 'an operator can add it with piko admin agent change --listen'
-    return `the enrollment does not permit ${JSON.stringify(endpointId)}; ${remedy}`
+    const remedy = 'an operator can allow it with "piko admin agent change --listen"'
+    return `the enrollment does not permit the endpoint ${JSON.stringify(endpointId)}; ${remedy}`
   }
   switch (text) {
     case 'missing authorization':
@@ -58,13 +63,13 @@ export function getAdvice(reason: PikoError, credentials: Credentials): string |
     case 'revoked token':
       return 'an operator has revoked connect.token; replace it'
     case 'no mapping matches the token':
-      return "add a mapping for the claims of connect.token to the port's auth.issuers"
+      return 'no mapping matches the claims of connect.token; add one to auth.issuers on the server'
     case 'expired token':
       return `connect.token expired${formatClaimTime(' at ', claims.exp)}; replace it`
     case 'unknown tenant':
       return tenantId === ''
-        ? 'set connect.tenant_id: the port requires a tenant'
-        : `connect.tenant_id is ${JSON.stringify(tenantId)}, which the port does not know` +
+        ? 'set connect.tenant_id: the server requires a tenant'
+        : `connect.tenant_id is ${JSON.stringify(tenantId)}, which the server does not recognize` +
             describeTokenTenant(claims)
     case 'endpoint not permitted':
       return (
@@ -83,11 +88,11 @@ function explainInvalidToken({ nbf }: QuotedClaims): string {
   const aheadMs = Number(nbf) * 1_000 - Date.now()
   const notYetValid = `is not valid${formatClaimTime(' before ', nbf)}`
   if (aheadMs > 0)
-    return `connect.token ${notYetValid}; check the clocks, or set auth.leeway of the port`
-  const skewHint = aheadMs > -CLOCK_SKEW_MS ? `, or it ${notYetValid} by the clock of the node` : ''
+    return `connect.token ${notYetValid}; check for clock skew, or set auth.leeway on the server`
+  const skewHint = aheadMs > -CLOCK_SKEW_MS ? `, or it ${notYetValid} according to the node's clock` : ''
   return (
-    'connect.token was signed with a key that the port does not know, or it is for another ' +
-    `audience or issuer${skewHint}`
+    'connect.token was signed with a key that the server does not trust, or it has the wrong ' +
+      `audience or issuer${skewHint}`
   )
 }
 
@@ -98,13 +103,13 @@ function formatClaimTime(prefix: string, seconds: number | undefined): string {
 
 function describeTokenTenant({ piko }: QuotedClaims): string {
   const tenant = piko?.tenant_id
-  return tenant === undefined ? '' : `, or the token is for another one: ${JSON.stringify(tenant)}`
+  return tenant === undefined ? '' : `, or the token is for a different tenant: ${JSON.stringify(tenant)}`
 }
 
 function describePermissions({ piko }: QuotedClaims): string {
   const lists = [
     ['; it permits', piko?.endpoints],
-    ['; it may listen at', piko?.listen],
+    ['; it may listen on', piko?.listen],
     ['; it may connect to', piko?.connect],
   ] as const
   return lists

@@ -12,11 +12,11 @@ function finalStatuses(origin: { isFromNode: boolean; error?: string }): number[
   })
 }
 
-test('toConnectError: only a few statuses from a node are permanent', () => {
+test('toConnectError: only specific HTTP statuses from a Piko node are non-retryable', () => {
   expect(finalStatuses({ isFromNode: true })).toEqual([400, 401, 403, 404, 409])
 })
 
-test('toConnectError: the same statuses are permanent with a Go Piko error message', () => {
+test('toConnectError: non-retryable statuses are recognized when the error body comes from Go Piko', () => {
   const origin = { isFromNode: false, error: 'endpoint not permitted' }
   expect(finalStatuses(origin)).toEqual([400, 401, 403, 404, 409])
 })

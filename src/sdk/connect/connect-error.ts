@@ -17,7 +17,8 @@ export function toConnectError(caught: unknown, url?: URL): PikoError {
   const code = classifyDialError(error)
   const wrongPort = url && explainWrongPort(error, url)
   if (wrongPort !== undefined) {
-    // The URL may go through another Piko whose upstream is starting or that requires a token.
+    // Keep some codes unchanged, because the response may come from a second Piko in the path whose
+    // upstream is still starting or that requires a token.
     const wrongPortCode = CODES_KEPT_ON_WRONG_PORT.has(code) ? code : 'rejected'
     return new PikoError(wrongPortCode, wrongPort, { status, cause })
   }
@@ -32,7 +33,10 @@ const CODES_KEPT_ON_WRONG_PORT: ReadonlySet<PikoErrorCode> = new Set([
   'unauthorized',
 ])
 
-/** Returns true if the token was rejected as expired. The message is stable, in the Go Piko too. */
+/**
+ * Returns true if the token was rejected as expired. Matching on the message is safe: it is stable,
+ * and the Go Piko uses it too.
+ */
 export function isExpiredToken({ status, message }: PikoError): boolean {
   return status === 401 && message.endsWith(': expired token')
 }
@@ -67,8 +71,8 @@ const PERMANENT_STATUSES: ReadonlyMap<number | undefined, PikoErrorCode> = new M
 ])
 
 /**
- * Error messages that identify a response as Piko's when it has no node header: from the Go Piko,
- * older nodes and TLS ports.
+ * Error messages that identify a response as coming from Piko even without `x-piko-node`. The Go
+ * Piko, older nodes and TLS ports omit that header.
  */
 const PIKO_MESSAGES: ReadonlySet<string> = new Set([
   'missing authorization',

@@ -19,13 +19,22 @@ export interface ClientLogger {
  */
 export type TokenSource = string | (() => string | Promise<string>)
 
-/** The token function of an enrolled application. Pass the same one to all of its listeners. */
+/**
+ * The token function returned by `enroll`. Pass the same function to all of the application's
+ * listeners.
+ */
 export interface Enrollment {
   /** Resolves with a valid token, enrolling first if necessary. Rejects with a PikoError. */
   (): Promise<string>
-  /** Like calling the function, but rejects instead of falling back to an old token. */
+  /**
+   * Resolves with a fresh token. Unlike the function itself, rejects if renewal fails instead of
+   * falling back to the cached token.
+   */
   readonly renewed?: () => Promise<string>
-  /** Called by a listener whose token was rejected. Returns true if a new token may be accepted. */
+  /**
+   * Called by a listener when its token is rejected. Returns true if the listener should retry with
+   * a new token.
+   */
   readonly refused: (reason: PikoError) => boolean
 }
 
@@ -64,11 +73,14 @@ export interface ConnectOptions {
   /** Timeout for one connection attempt, in milliseconds. Infinity disables it. Default: 30,000. */
   readonly connectTimeoutMs?: number | undefined
   /**
-   * Aborts the call and anything it opened. A pending `listen` or `dial` rejects, and a dialled
-   * connection fails, with the code `aborted`. An open listener closes.
+   * Cancels the call and closes anything it opened. A pending `listen` or `dial` rejects with the
+   * code `aborted`, a dialled connection fails with that code, and an open listener closes.
    */
   readonly signal?: AbortSignal | undefined
-  /** Where to log. Default: no logging, except for process warnings when a listener is stuck. */
+  /**
+   * The logger. Default: none, in which case the SDK only emits process warnings when a listener
+   * cannot connect or its connections go unhandled.
+   */
   readonly logger?: ClientLogger | undefined
 }
 
@@ -85,7 +97,7 @@ export interface ListenOptions extends ConnectOptions {
   /** @deprecated Use `tunnels`, which has the same effect. */
   readonly connections?: number | undefined
   /**
-   * How long open connections survive when their tunnel's node stops responding, in milliseconds.
+   * How long existing connections stay open when their node becomes unresponsive, in milliseconds.
    * The listener reconnects meanwhile. 0 aborts them immediately. Default: 2 minutes. Maximum: 15
    * minutes.
    */
@@ -134,8 +146,8 @@ export interface ListenOptions extends ConnectOptions {
   /** Up to 16 labels that describe this listener in the nodes' logs: `{ region: 'eu' }`. */
   readonly labels?: Readonly<Record<string, string>> | undefined
   /**
-   * Session affinity, for when several listeners serve the endpoint. Requests stay with one
-   * listener by:
+   * Session affinity, for when several listeners serve the endpoint. Requests are routed to the
+   * same listener based on:
    *
    * - `client`: client IP
    * - `header:<name>`: the value of a header
@@ -146,8 +158,8 @@ export interface ListenOptions extends ConnectOptions {
    */
   readonly affinity?: Affinity | undefined
   /**
-   * This listener's share of requests, relative to the endpoint's other listeners: 0 to 100. With
-   * 0, it gets requests only if no other listener is available. Default: 100.
+   * Load-balancing weight, from 0 to 100, relative to the endpoint's other listeners. A listener
+   * with weight 0 gets requests only if no other listener is available. Default: 100.
    */
   readonly weight?: number | undefined
   /**
@@ -156,7 +168,7 @@ export interface ListenOptions extends ConnectOptions {
    */
   readonly priority?: number | undefined
   /**
-   * Whether a connection stays writable after the client has ended its side, as in
+   * Whether a connection stays writable after the client has half-closed it, as in
    * `net.createServer`. Default: false.
    */
   readonly allowHalfOpen?: boolean | undefined
@@ -173,6 +185,6 @@ export interface DialOptions extends ConnectOptions {
    * `rejected` and status 403.
    */
   readonly target?: string | undefined
-  /** Whether the connection stays writable after the peer has ended its side. Default: false. */
+  /** Whether the connection stays writable after the peer has half-closed it. Default: false. */
   readonly allowHalfOpen?: boolean | undefined
 }

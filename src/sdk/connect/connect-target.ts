@@ -41,12 +41,12 @@ export function toConnectTarget(
 }
 
 /**
- * Clamps a duration, including Infinity, to the longest timer. Throws a PikoError unless it is
- * positive.
+ * Validates a duration option and clamps it, including Infinity, to the maximum `setTimeout` delay.
+ * Throws a PikoError if it is not positive.
  */
 export function toTimerMs(option: string, durationMs: number): number {
   if (durationMs > 0) return Math.min(durationMs, TIMER_MAX_MS)
-  throw new PikoError('invalid-option', `${option}: must be above 0`)
+  throw new PikoError('invalid-option', `${option}: must be greater than 0`)
 }
 
 /** Creates the error for a call aborted by the application's signal. */
@@ -55,7 +55,7 @@ export function createAbortError(signal: AbortSignal | undefined): PikoError {
 }
 
 function describeValue(value: unknown): string {
-  return value === '' ? 'is empty' : `must be a string, got ${String(value)}`
+  return value === '' ? 'must not be empty' : `must be a string, got ${String(value)}`
 }
 
 /** Parses the `proxyUrl` option. Throws a PikoError if it is not a valid HTTP proxy URL. */
@@ -69,6 +69,6 @@ export function readTls(option: string, tls: ClientTlsOptions): ClientTls {
   try {
     return new ClientTls(tls)
   } catch (cause) {
-    throw new PikoError('invalid-option', `${option}: cannot be used`, { cause })
+    throw new PikoError('invalid-option', `${option}: invalid TLS settings`, { cause })
   }
 }

@@ -9,7 +9,8 @@ import { toConnectError } from './connect-error.ts'
 import type { TokenSource } from './connect-options.ts'
 
 /**
- * Shared by all connections to Piko, because it caches which of a host's addresses are reachable.
+ * The dialer for all connections to Piko. It is shared because it caches which of a host's IP
+ * addresses are reachable.
  */
 const DIALER = new SocketDialer()
 
@@ -17,11 +18,17 @@ const DIALER = new SocketDialer()
 export interface ConnectTarget {
   readonly token?: TokenSource | undefined
   readonly tenantId?: string | undefined
-  /** Called on every connection attempt, so that a renewed certificate takes effect. */
+  /**
+   * Returns the TLS settings. Called on every connection attempt, so that a renewed certificate
+   * takes effect.
+   */
   readonly tls?: (() => ClientTls) | undefined
   /** An HTTP proxy to connect through. Default: the proxy set in the environment. */
   readonly proxyUrl?: URL | 'none' | undefined
-  /** Timeout for one connection attempt. The token function gets the same timeout separately. */
+  /**
+   * Timeout for one connection attempt. The token function has a separate timeout of the same
+   * length.
+   */
   readonly connectTimeoutMs: number
 }
 

@@ -13,20 +13,22 @@ export const PIKO_ERRORS = {
   /** `forwardPort` cannot bind its local port: it is in use or not permitted. See `cause`. */
   'port-unavailable': { retryable: true, text: 'the local port cannot be opened' },
   /**
-   * The listener cannot be iterated, because a handler, server or service takes its connections.
+   * The listener cannot be iterated, because a 'connection' handler, `serve` or `forwardTo` is
+   * already consuming its connections.
    */
   'connections-taken': {
     retryable: false,
-    text: "the connections of this listener go to a handler of 'connection', serve or forwardTo",
+    text: "this listener's connections are already consumed by a 'connection' handler, serve() " +
+      'or forwardTo()',
   },
   /** The application's `signal` was aborted. */
-  aborted: { retryable: false, text: 'aborted by the program' },
+  aborted: { retryable: false, text: 'aborted by the application' },
   /** The token function threw or timed out. `cause` is the error it threw. */
   'token-failed': { retryable: true, text: 'the token function failed' },
   /** 401: the token is missing, invalid, expired, or not valid for this endpoint. */
-  unauthorized: { retryable: false, text: 'Piko does not accept the token' },
+  unauthorized: { retryable: false, text: 'Piko rejected the token' },
   /** Any other permanent rejection by Piko, such as a 404 because the URL is for the wrong port. */
-  rejected: { retryable: false, text: 'Piko rejects the request' },
+  rejected: { retryable: false, text: 'Piko rejected the request' },
   /** 502: the dialled endpoint has no reachable upstream. */
   'no-upstream': { retryable: true, text: 'the endpoint has no available upstream' },
   /** 408, 429, 500, 503 or 504: the node is starting, stopping or overloaded. */
@@ -39,9 +41,9 @@ export const PIKO_ERRORS = {
   /** There was no response, the WebSocket handshake failed, or the certificate is not trusted. */
   unreachable: { retryable: true, text: 'Piko cannot be reached' },
   /** The HTTP proxy did not open a connection to Piko. */
-  'proxy-refused': { retryable: true, text: 'the proxy refuses to connect to Piko' },
+  'proxy-refused': { retryable: true, text: 'the proxy refused to connect to Piko' },
   /** The node asked the listener to reconnect, because it is shutting down or rebalancing. */
-  draining: { retryable: true, text: 'the node asks the listener to connect again' },
+  draining: { retryable: true, text: 'the node asked the listener to reconnect' },
   /** The tunnel or connection closed unexpectedly. */
   'connection-lost': { retryable: true, text: 'the connection was lost' },
   /** The peer reset the connection. */

@@ -10,12 +10,18 @@ export function listenerUrl(serverUrl: string, endpointId: string): URL {
   return buildRouteUrl(serverUrl, `/piko/v1/upstream/${encodeURIComponent(endpointId)}`)
 }
 
-/** Builds the proxy port URL for TCP connections to `endpointId`. Throws like `listenerUrl`. */
+/**
+ * Builds the proxy port URL for TCP connections to `endpointId`. Throws a PikoError if `serverUrl`
+ * is invalid.
+ */
 export function dialUrl(serverUrl: string, endpointId: string): URL {
   return buildRouteUrl(serverUrl, `/_piko/v1/tcp/${encodeURIComponent(endpointId)}`)
 }
 
-/** Builds the URL at which an agent enrolls and obtains tokens. Throws like `listenerUrl`. */
+/**
+ * Builds the URL at which an agent enrolls and obtains tokens. Throws a PikoError if `serverUrl` is
+ * invalid.
+ */
 export function enrollmentUrl(serverUrl: string): URL {
   return new URL(buildRouteUrl(serverUrl, ENROLLMENT_PATH).href.replace(/^ws/, 'http'))
 }
@@ -27,12 +33,13 @@ export function redactUrl(url: string): string {
 }
 
 /**
- * Parses an HTTP proxy URL. The PikoError it throws omits the URL, which may contain a password.
+ * Parses an HTTP proxy URL. Throws a PikoError if it is invalid. The error omits the URL, which may
+ * contain a password.
  */
 export function parseProxyUrl(text: string): URL {
   const url = URL.canParse(text) ? new URL(text) : undefined
   if (url?.protocol === 'http:' || url?.protocol === 'https:') return url
-  throw new PikoError('invalid-option', 'proxyUrl: is neither an http nor an https URL')
+  throw new PikoError('invalid-option', 'proxyUrl: must be an http or https URL')
 }
 
 function buildRouteUrl(serverUrl: string, path: string): URL {
@@ -40,7 +47,7 @@ function buildRouteUrl(serverUrl: string, path: string): URL {
   const scheme = url && WEBSOCKET_SCHEMES.get(url.protocol)
   if (url === undefined || scheme === undefined) {
     const redacted = redactUrl(serverUrl)
-    throw new PikoError('invalid-option', `url: ${redacted} is neither an http nor an https URL`)
+    throw new PikoError('invalid-option', `url: ${redacted} is not an http or https URL`)
   }
   url.protocol = scheme
   url.pathname = `${url.pathname.replace(/\/$/, '')}${path}`

@@ -2,15 +2,15 @@ import { inferPortFromError, describePort, type PortName } from '../../net/http/
 import type { DialError } from '../../net/outbound/dial-error.ts'
 
 /**
- * Explains a rejection that came from a different Piko port than `url` should point to. Returns
- * undefined if the port was not the problem.
+ * Returns an explanation if the response shows that `url` points to the wrong Piko port. Otherwise
+ * returns undefined.
  */
 export function explainWrongPort(
   response: Pick<DialError, 'error' | 'status' | 'isFromNode' | 'isFromProxyPort'>,
   url: URL,
 ): string | undefined {
   const expectedPort: PortName = url.pathname.includes('/piko/v1/') ? 'upstream' : 'proxy'
-  // Only the upstream port sends a node ID. A 404 from it means that it does not have the route.
+  // Only the upstream port sends a node ID, so a 404 with a node ID came from the upstream port.
   const actualPort =
     inferPortFromError(response) ??
     (response.isFromNode && response.status === 404 ? 'upstream' : undefined)

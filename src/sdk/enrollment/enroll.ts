@@ -7,7 +7,10 @@ import { EnrolledAgent } from './enrolled-agent.ts'
 export interface EnrollOptions extends Omit<ConnectOptions, 'token' | 'tenantId' | 'logger'> {
   /** The directory that stores this application's key and name. It must persist across restarts. */
   readonly stateDir: string
-  /** The join key, needed only until enrolled. Default: the PIKO_JOIN_KEY environment variable. */
+  /**
+   * The join key. Not needed once the application has enrolled. Default: the PIKO_JOIN_KEY
+   * environment variable.
+   */
   readonly joinKey?: string | undefined
   /** The name to enroll under. Default: the name stored in `stateDir`, or else the host name. */
   readonly name?: string | undefined

@@ -32,7 +32,8 @@ const CACHE_FRACTION = 1 / 3
 const FAILURE_CACHE_MS = 1_000
 
 /**
- * Filters out the garbage that `shred` leaves in a join key file, which may not fit in a request.
+ * Matches a plausible join key. Rejects the random data that `shred` leaves in a join key file,
+ * which may be too large for a request.
  */
 const JOIN_KEY = /^.{1,1024}$/
 
@@ -65,7 +66,7 @@ export class EnrolledAgent {
     this.url = enrollmentUrl(options.url)
     this.name = options.name || (loadName(options.stateDir) ?? defaultAgentName())
     if (!isAgentName(this.name)) {
-      const text = `name: is ${JSON.stringify(this.name)}, and must have ${AGENT_NAME_RULE}`
+      const text = `name: ${JSON.stringify(this.name)} is invalid; it must have ${AGENT_NAME_RULE}`
       throw new PikoError('invalid-option', text)
     }
     this.key = loadOrCreateKey(options.stateDir, this.joinKey !== undefined)
@@ -116,15 +117,16 @@ export class EnrolledAgent {
   }
 
   /**
-   * Retries under the enrolled name if the node knows the key pair by a different one. That happens
-   * if the host was renamed before the name was stored. A name set explicitly is never overridden.
+   * Retries with the name that the key pair is already enrolled under, if the node reports a
+   * different one. This happens if the host was renamed before the name was stored. An explicitly
+   * configured name is never overridden.
    */
   private async retryWithEnrolledName(error: unknown): Promise<CachedToken> {
     if (!(error instanceof PikoError) || error.status !== 409) throw error
     const name = parseEnrolledAs(error.message)
     if (name === undefined) throw error
     if (this.options.name !== '') {
-      const advice = `use that name or none, or use another directory for ${this.name}`
+      const advice = `use that name, omit the name, or use a different state directory for ${this.name}`
       throw new PikoError(error.code, `${error.message}; ${advice}`, { status: error.status })
     }
     this.name = name

@@ -8,9 +8,12 @@ export function defaultAgentName(): string {
 }
 
 /**
- * Returns an ID that distinguishes machines running at the same time. Clones of an image share a
- * host name and machine-id, but on Linux each boot has its own ID. The second part distinguishes a
- * copy of the state directory on this machine from another process that uses the same directory.
+ * Returns an ID that distinguishes concurrently running copies of an agent. It has two parts:
+ *
+ * - A hash of the host name and the Linux boot ID. The boot ID differs even between clones of one
+ *   image, which share a host name and machine-id.
+ * - A hash of the state directory's path, which distinguishes copies of the directory on one
+ *   machine.
  */
 export function machineId(stateDir: string): string {
   return `${digest(`${hostname()} ${bootId()}`)}--${digest(realpathSync(stateDir))}`

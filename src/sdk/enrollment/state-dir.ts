@@ -27,7 +27,10 @@ const KEY_FILE = 'agent.key'
 const NAME_FILE = 'agent.name'
 const RECEIPT_FILE = 'agent.receipt'
 
-/** Nodes issue smaller receipts. A larger one is corrupt and might not fit in a request. */
+/**
+ * Maximum receipt size. A larger file is treated as corrupt, since it might not fit in an
+ * enrollment request.
+ */
 const RECEIPT_BYTES_MAX = 8_192
 
 export function hasIdentityKey(stateDir: string): boolean {
@@ -47,7 +50,7 @@ export function loadOrCreateKey(stateDir: string, mayCreate: boolean): KeyObject
   try {
     if (isNew) createKey(path)
     const key = createPrivateKey(readFileSync(path))
-    if (key.asymmetricKeyType !== 'ed25519') throw new Error('it is not an Ed25519 key')
+    if (key.asymmetricKeyType !== 'ed25519') throw new Error('not an Ed25519 key')
     return key
   } catch (cause) {
     const text = `${path} cannot be ${isNew ? 'written' : 'read as a private key'}`
@@ -66,15 +69,16 @@ export function loadName(stateDir: string): string | undefined {
 }
 
 /**
- * Stores the agent name. Never throws: the directory may be read-only, and nodes can supply the
- * name.
+ * Stores the agent name on a best-effort basis. Write errors are ignored, because the directory may
+ * be read-only and a node can report the name again.
  */
 export function saveName(stateDir: string, name: string): void {
   if (loadName(stateDir) !== name) tryWriteLine(join(stateDir, NAME_FILE), name)
 }
 
 /**
- * Returns the stored receipt, or undefined if it is missing or corrupt. It is opaque to the agent.
+ * Returns the stored enrollment receipt, or undefined if it is missing or corrupt. The agent treats
+ * the receipt as opaque.
  */
 export function loadReceipt(stateDir: string): object | undefined {
   try {
@@ -86,7 +90,7 @@ export function loadReceipt(stateDir: string): object | undefined {
   }
 }
 
-/** Stores the receipt. Never throws, like `saveName`. */
+/** Stores the enrollment receipt on a best-effort basis. Write errors are ignored. */
 export function saveReceipt(stateDir: string, receipt: object): void {
   const text = JSON.stringify(receipt)
   if (JSON.stringify(loadReceipt(stateDir)) !== text)
@@ -97,7 +101,7 @@ function tryWriteLine(path: string, line: string): void {
   try {
     writeAtomically(path, `${line}\n`, (tempPath) => renameSync(tempPath, path))
   } catch {
-    // The write is retried with the next token.
+    // Ignore the error. The write is retried when the next token is fetched.
   }
 }
 

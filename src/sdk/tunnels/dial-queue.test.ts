@@ -36,7 +36,7 @@ class FullQueue {
   }
 }
 
-test('DialQueue: a dial over the limit waits until another one finishes', async () => {
+test('DialQueue: a dial over the concurrency limit waits until a running dial finishes', async () => {
   const full = new FullQueue()
   for (const name of ['a', 'b']) full.add(name, true)
   expect(full.dialled).toEqual([])
@@ -44,7 +44,7 @@ test('DialQueue: a dial over the limit waits until another one finishes', async 
   expect(full.dialled).toEqual(['a'])
 })
 
-test('DialQueue: first tunnels dial before additional ones, including one promoted while queued', async () => {
+test("DialQueue: a listener's first tunnel has priority over additional tunnels, even if it became the first while queued", async () => {
   const full = new FullQueue()
   full.add('further', false)
   const bereft = full.add('bereft', false)
@@ -77,7 +77,7 @@ test('DialQueue: dials to one server do not delay dials to another', () => {
   expect(full.dialled).toEqual(['elsewhere'])
 })
 
-test('DialQueue: a pause delays only additional tunnels', async () => {
+test("DialQueue: pausing the queue delays a listener's additional tunnels but not its first tunnel", async () => {
   const full = new FullQueue()
   full.queue.pauseAdditional(ORIGIN, 1_000)
   await full.end(DIALS_MAX)
@@ -98,7 +98,7 @@ test('DialQueue: a long queue signals overload', () => {
   expect(full.queue.overload.level(performance.now())).toBe(1)
 })
 
-test('DialQueue: dials that reach no node keep their slots until another dial reaches one', async () => {
+test('DialQueue: dials that fail to reach any node keep their slots until a dial reaches a node', async () => {
   const full = new FullQueue()
   for (let i = 0; i < DIALS_MAX * 3; i++) full.add('waits', true)
   await full.end(DIALS_MAX, false)

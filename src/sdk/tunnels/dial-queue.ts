@@ -1,46 +1,65 @@
 import { OverloadDetector } from '../../yamux/overload-detector.ts'
 
-/** Maximum concurrent dials per server. Any more would only queue at the server and time out. */
+/**
+ * Maximum number of concurrent dials per server. Additional dials would only queue at the server
+ * and time out.
+ */
 export const DIALS_MAX = 64
 
-/** A dial that takes longer releases its slot, so that one hung node does not block all dials. */
+/**
+ * How long a dial may occupy a concurrency slot. The limit prevents one hung node from blocking all
+ * dials.
+ */
 export const SLOT_TIMEOUT_MS = 2_000
 
 /** A tunnel that is queued for a dial slot. */
 export interface QueuedDial {
-  /** Dials. Resolves with false if the dial failed without reaching a node. Never rejects. */
+  /**
+   * Makes one connection attempt. Resolves with false if it failed without reaching a node. Never
+   * rejects.
+   */
   dial(): Promise<boolean>
 }
 
 /** The dial queue for one server. */
 interface ServerQueue {
-  /** FIFO queues: `first` for listeners with no open tunnel, `additional` for the rest. */
+  /**
+   * FIFO queues. `first` holds the dials of listeners that have no open tunnel, and has priority.
+   * `additional` holds the dials of listeners that already have one.
+   */
   readonly first: Set<QueuedDial>
   readonly additional: Set<QueuedDial>
   inFlight: number
   /**
-   * Releases the slots of dials that reached no node, held until SLOT_TIMEOUT_MS or until one does.
+   * Functions that release the slots of failed dials. A dial that reached no node keeps its slot
+   * until SLOT_TIMEOUT_MS elapses or another dial reaches a node.
    */
   readonly failedSlots: Set<() => void>
-  /** Set while additional tunnels are paused. */
+  /** Set while dials are paused for listeners that already have a tunnel. */
   pauseTimer: NodeJS.Timeout | undefined
 }
 
 /**
  * Limits how many of a process's tunnels dial at once. Thousands of concurrent dials would starve
- * the existing tunnels, and nodes would be answering dials that had long since timed out.
+ * the existing tunnels, and nodes would be answering dials that had already timed out. A listener's
+ * "first tunnel" is one that it dials while it has no open tunnel. These dials have priority.
  *
  *     first tunnels ───────┐
  *                          ├──▶ DIALS_MAX in flight per server
  *     additional tunnels ──┘    only if no first tunnel is queued and no node has asked for a pause
  */
 export class DialQueue {
-  /** Tells the tunnels' keep-alives that the process is overloaded, while many dials are queued. */
+  /**
+   * Marks the process as overloaded while many dials are queued. The tunnels' keep-alive checks
+   * take this into account.
+   */
   readonly overload = new OverloadDetector()
   private readonly queues = new Map<string, ServerQueue>()
 
   /**
-   * Queues a tunnel, which dials immediately if a slot is free. A queued tunnel may change queues.
+   * Queues a tunnel's dial, which starts immediately if a slot is free. `isFirst` gives it
+   * priority, and means that its listener has no open tunnel. Adding a queued tunnel again updates
+   * its priority.
    */
   add(origin: string, tunnel: QueuedDial, isFirst: boolean): void {
     const queue = this.getQueue(origin)
@@ -56,7 +75,10 @@ export class DialQueue {
     queue?.additional.delete(tunnel)
   }
 
-  /** Pauses additional tunnels because a node is busy. Does not extend a pause in progress. */
+  /**
+   * Pauses dials for listeners that already have a tunnel, because a node is busy. Does not extend
+   * a pause in progress.
+   */
   pauseAdditional(origin: string, pauseMs: number): void {
     const queue = this.getQueue(origin)
     queue.pauseTimer ??= setTimeout(() => {

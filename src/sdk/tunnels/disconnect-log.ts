@@ -20,7 +20,7 @@ export interface Disconnect {
 export class DisconnectLog {
   private readonly logger: ClientLogger | undefined
   private readonly logFields: Readonly<Record<string, string>>
-  /** Remembers the most recently logged reason. */
+  /** Suppresses repeated warnings for the most recent disconnect reason. */
   private readonly lastReason = new RepeatFilter(REPEAT_INTERVAL_MS, 1)
 
   constructor(logger: ClientLogger | undefined, logFields: Readonly<Record<string, string>>) {
@@ -28,7 +28,10 @@ export class DisconnectLog {
     this.logFields = logFields
   }
 
-  /** Called when the tunnel reconnects, so that the next reason is logged as new. */
+  /**
+   * Clears the last logged reason, so that the next disconnect is logged as a warning. Called when
+   * the tunnel reconnects.
+   */
   reset(): void {
     this.lastReason.clear()
   }
@@ -39,12 +42,12 @@ export class DisconnectLog {
   }
 
   logResumed(): void {
-    this.logger?.info('silent tunnel responds again', this.logFields)
+    this.logger?.info('unresponsive tunnel recovered', this.logFields)
   }
 
   /** Logs that an unresponsive tunnel closed without recovering. */
   logClosed(error: Error): void {
-    this.logger?.warn('silent tunnel ended', { ...this.logFields, reason: describeError(error) })
+    this.logger?.warn('unresponsive tunnel closed', { ...this.logFields, reason: describeError(error) })
   }
 
   write({ reason, retryMs, isNormal, advice }: Disconnect): void {

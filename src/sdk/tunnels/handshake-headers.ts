@@ -9,7 +9,8 @@ import {
 import type { ListenerTunnelOptions } from './listener-tunnel-options.ts'
 
 /**
- * How many dials avoid a node that is shutting down. Limited, as it may be the only reachable one.
+ * Number of dials that avoid a node after it starts shutting down. The number is limited because
+ * that node may be the only reachable one.
  */
 const AVOIDED_DIALS = 3
 
@@ -18,7 +19,7 @@ export class HandshakeHeaders {
   private readonly options: ListenerTunnelOptions
   /** The node that is shutting down, and how many more dials should avoid it. */
   private stoppingNode = { node: '', dials: 0 }
-  /** True if the next tunnel replaces one that a node asked the listener to leave. */
+  /** True if the next tunnel replaces one whose node asked the listener to reconnect elsewhere. */
   isMoving = false
 
   constructor(options: ListenerTunnelOptions) {
@@ -32,8 +33,9 @@ export class HandshakeHeaders {
   }
 
   /**
-   * Returns the next dial's headers. Pass `heldCount`, the number of extra tunnels already held, to
-   * deliberately accept another one to a sibling tunnel's node.
+   * Returns the headers for the next dial. By default they ask to avoid nodes that the listener is
+   * already connected to. To allow a duplicate tunnel instead, pass `extraTunnelCount`, the number
+   * of duplicates that are already open.
    */
   next(heldCount: number | undefined): Record<string, string> {
     const { announcement, hosts = [], wantsNodes, siblings } = this.options
@@ -45,12 +47,15 @@ export class HandshakeHeaders {
       ...(this.isMoving && { [MOVES_HEADER]: '1' }),
       ...(hosts.length > 0 && { [HOSTS_HEADER]: hosts.join(', ') }),
       ...announcement,
-      // Announces `moves-first` to nodes that do not read the announcement header.
+      // Announces make-before-break support to nodes that do not read the announcement header.
       [CLIENT_HEADER]: 'js',
     }
   }
 
-  /** Returns the nodes that this dial avoids. A listed node responds 503. */
+  /**
+   * Returns the IDs of the nodes that this dial should avoid. Those nodes reject the dial with a
+   * 503.
+   */
   private avoided(siblings: readonly string[]): readonly string[] {
     const { node, dials } = this.stoppingNode
     this.stoppingNode.dials = Math.max(0, dials - 1)

@@ -16,7 +16,7 @@ import { parseRenewIn } from '../../protocol/token-renewal.ts'
 
 /** What a handshake response reports about the node and its cluster. */
 export interface HandshakeInfo {
-  /** The node's percent-encoded ID. Undefined with the Go Piko. */
+  /** The node's percent-encoded ID. Undefined for a Go Piko server, which does not send one. */
   readonly node: string | undefined
   /** The number of live nodes in the cluster. */
   readonly clusterNodes: number
@@ -27,7 +27,9 @@ export interface HandshakeInfo {
   readonly publicUrl: string | undefined
   /** The number of other machines that serve the endpoint. */
   readonly otherMachines: number
-  /** Time until the node wants a fresh token on the tunnel. Infinite if it never does. */
+  /**
+   * Time until the listener must renew its token on this tunnel. Infinity if no renewal is needed.
+   */
   readonly renewInMs: number
 }
 
@@ -69,7 +71,10 @@ export function toNodeLogFields({
 /** Longer public URLs are ignored. */
 const URL_CHARACTERS_MAX = 1024
 
-/** Printable ASCII, like any serialized URL, so that it is safe to print in logs and terminals. */
+/**
+ * Matches an http(s) URL of printable ASCII characters, which is safe to print in logs and
+ * terminals.
+ */
 const PLAIN_URL = /^https?:\/\/[!-~]+$/
 
 /** Parses `x-piko-public-url`. Returns undefined if it is missing, malformed or too long. */

@@ -20,21 +20,25 @@ export interface AnnouncementOptions {
   readonly listenerId?: string | undefined
   /** Features to announce in addition to TUNNEL_FEATURES. */
   readonly features?: readonly AgentFeature[] | undefined
-  /** Default: the host name. */
+  /** The listener's display name. Default: the host name. */
   readonly name?: string | undefined
   readonly labels?: ReadonlyMap<string, string>
-  /** Default: none. */
+  /** The session affinity mode. Default: none. */
   readonly affinity?: AffinityMode | undefined
   /** Weight and priority. Default: DEFAULT_BALANCING. */
   readonly balancing?: ListenerBalancing | undefined
-  /** The listener's timeout for its service's response. */
+  /** The listener's response timeout. */
   readonly timeoutMs?: number | undefined
-  /** The tunnels' outage timeout. With 0, nodes do not keep streams during an outage either. */
+  /**
+   * How long tunnels keep their streams open while a node is unresponsive. 0 disables this on both
+   * the listener and the nodes.
+   */
   readonly outageTimeoutMs?: number | undefined
 }
 
 /**
- * Generates a listener ID, which should stay the same for as long as the service's sessions last.
+ * Generates a random listener ID. Session affinity is tied to this ID, so keep it for as long as
+ * the service keeps its sessions.
  */
 export function newListenerId(): string {
   return randomBytes(16).toString('hex')

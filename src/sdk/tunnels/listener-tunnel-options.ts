@@ -20,16 +20,19 @@ export interface ListenerTunnelOptions extends ConnectTarget {
   /** How long a tunnel keeps its streams while its node is unresponsive. Default: two minutes. */
   readonly outageTimeoutMs?: number | undefined
   readonly logger?: ClientLogger | undefined
-  /** Returns the nodes of the listener's other (sibling) tunnels, which this tunnel avoids. */
+  /**
+   * Returns the IDs of the nodes that the listener's other tunnels are connected to. This tunnel
+   * avoids those nodes.
+   */
   readonly siblings?: () => readonly string[]
   /**
    * Returns the cluster size at which a node should ask the listener to open another tunnel. 0
    * means never.
    */
   readonly wantsNodes?: () => number
-  /** Shared by all tunnels in the process. */
+  /** Coordinates the tunnels that are waiting to redial. Shared by all tunnels in the process. */
   readonly nodeWait?: NodeWait
-  /** Shared by all tunnels in the process. */
+  /** Limits concurrent dials. Shared by all tunnels in the process. */
   readonly dials?: DialQueue
   /** Returns an extra reconnect delay, so that other tunnels reconnect first. */
   readonly extraDelayMs?: () => number

@@ -54,7 +54,7 @@ interface ConnectedState {
   readonly result: DialResult
 }
 
-/** What one dial learned from the response. Keeps its defaults if there was no response. */
+/** The handshake result of one dial. The fields keep their defaults if there was no response. */
 interface DialResult {
   /** Information about the node that accepted the handshake. */
   nodeInfo: HandshakeInfo
@@ -79,12 +79,16 @@ const LIMIT_LOG_INTERVAL_MS = 10_000
 /** Interval of the no-op timer that keeps the process alive. Any large value works. */
 const PROCESS_REF_INTERVAL_MS = 3_600_000
 
-/** Maximum extra tunnels kept open to a sibling tunnel's node while searching for another node. */
+/**
+ * Maximum number of duplicate tunnels that a listener keeps open to an already connected node while
+ * it searches for a different node.
+ */
 const EXTRA_TUNNELS_MAX = 12
 
 /**
- * The backoff resets once a tunnel has been open this long. Nodes drain a tunnel before its token
- * expires, which may be after only a second.
+ * How long a tunnel must stay open for the reconnect backoff to reset. The threshold is lower for a
+ * drained tunnel, because nodes drain a tunnel before its token expires, which may be after only a
+ * second.
  */
 const BACKOFF_RESET_MS = { draining: 250, lost: 1_000 } as const
 
@@ -126,7 +130,10 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     return this.state.kind === 'waiting' && this.state.hasFailed
   }
 
-  /** The percent-encoded ID of the connected node. Undefined with the Go Piko. */
+  /**
+   * The percent-encoded ID of the connected node. Undefined while disconnected, or for a Go Piko
+   * server.
+   */
   get node(): string | undefined {
     return this.state.kind === 'connected' ? this.state.result.nodeInfo.node : undefined
   }
@@ -150,8 +157,8 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   }
 
   /**
-   * Cuts the current backoff short and dials within `withinMs`, because its cause may be gone.
-   * After a failed dial, this applies only if `evenAfterFailure` is set.
+   * Skips the rest of the current backoff and dials within `withinMs`. If the backoff follows a
+   * failed dial, it is skipped only if `evenAfterFailure` is true.
    */
   dialEarly(withinMs: number, evenAfterFailure: boolean): void {
     const { state } = this
@@ -161,7 +168,10 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.scheduleDial(Math.round(Math.random() * withinMs), state.hasFailed)
   }
 
-  /** At least 1, because a tunnel waits for a new node only if its listener has another tunnel. */
+  /**
+   * The number of the listener's other connected tunnels. At least 1, because a tunnel waits for a
+   * new node only if its listener has another tunnel.
+   */
   get siblingCount(): number {
     return Math.max(1, this.siblings.length)
   }
@@ -176,7 +186,10 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     this.dialEarly(withinMs, true)
   }
 
-  /** Lets old sessions finish their streams, while new requests use other tunnels. */
+  /**
+   * Sends GoAway on this tunnel's replaced sessions. Their open streams finish, and new requests
+   * use other tunnels.
+   */
   retireOldSessions(): void {
     this.retired.goAway()
   }
@@ -255,13 +268,13 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
 
   private rejectOutdatedNode(transport: WebSocketTransport, result: DialResult): void {
     transport.destroy()
-    const message = `the node lacks the feature ${this.options.requiredFeature}: upgrade it`
+    const message = `the node does not support the "${this.options.requiredFeature}" feature: upgrade the node`
     this.retry(new PikoError('unavailable', message), result)
   }
 
   /**
-   * Whether to keep an extra tunnel to a sibling's node, to make the load balancer pick another
-   * node.
+   * Whether to keep a duplicate tunnel open to an already connected node. The extra connection
+   * makes a least-connections load balancer pick a different node.
    */
   private get mayHold(): boolean {
     return this.redial.isStuck && this.retired.heldCount < EXTRA_TUNNELS_MAX
@@ -303,10 +316,11 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   }
 
   private onOpen(transport: WebSocketTransport, result: DialResult): void {
-    // Every build of this project sends its node ID and supports half-close.
+    // A node ID means that the server is not the Go Piko, so it supports half-close.
     const halfCloses = result.nodeInfo.node !== undefined
     const { features, renewInMs } = result.nodeInfo
-    // One of our nodes that lacks the feature will already have closed an unresponsive tunnel.
+    // Do not wait out an outage on an older node without `outlasts-outages`, because that node
+    // closes unresponsive tunnels itself.
     const survivesOutages = !halfCloses || features.has('outlasts-outages')
     const nodeConfig = {
       outageTimeoutMs: survivesOutages
@@ -349,8 +363,8 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     if (Number.isFinite(renewInMs)) renewal = new TokenRenewal(conn, this.options)
     renewal?.schedule(renewInMs)
     this.hasConnected = true
-    // Report the cluster size here too: behind a least-connections balancer, no dial may be
-    // rejected.
+    // Report the cluster size on success too, because behind a least-connections load balancer
+    // there may never be a rejected dial to report it.
     this.nodeWait.reportClusterSize(this.clusterNodes)
     if (this.isDuplicate(result.nodeInfo)) return this.continueSearch(conn, result)
     this.retireOldSessions()
@@ -373,9 +387,9 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   }
 
   /**
-   * Continues the search for another node. If the load balancer keeps picking this node, the
-   * session stays open and serves requests, since the extra connection makes it likelier that the
-   * balancer picks another. Otherwise the session finishes its streams and closes.
+   * Handles a tunnel that reached an already connected node, and retries for a different node. If
+   * the load balancer keeps picking the same node, the duplicate session stays open and serves
+   * requests, which steers the balancer elsewhere. Otherwise the session drains and closes.
    */
   private continueSearch(conn: MuxConnection, result: DialResult): void {
     if (this.mayHold) this.retired.hold(conn)
@@ -385,7 +399,7 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     }
     result.needsOtherNode = true
     this.retry(
-      new PikoError('unavailable', 'another tunnel of the listener leads to this node'),
+      new PikoError('unavailable', 'the listener already has a tunnel to this node'),
       result,
     )
   }
@@ -402,10 +416,11 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   }
 
   /**
-   * Decides whether to give up after a failure. A token function may return a valid token next
-   * time, so a listener that has connected before retries. For one that never connected, a rejected
-   * token is a configuration error, unless waiting can fix it: the node sent Retry-After, or the
-   * token has expired and its file may be replaced.
+   * Returns true if the listener should stop retrying after this failure. A listener that has
+   * connected before retries a rejected token, because its token function may return a valid one
+   * next time. For a listener that has never connected, a rejected token is a configuration error,
+   * unless the node sent Retry-After or the token is expired and comes from a file that may be
+   * updated.
    */
   private isPermanent(reason: PikoError, result: DialResult): boolean {
     const { token, hasTokenFile = false } = this.options
@@ -419,8 +434,8 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
 
   /**
    * Handles the server's GoAway by connecting to another node while the open streams finish. The
-   * server sends it when it shuts down, or when the token is about to expire because `renewalError`
-   * prevented its renewal.
+   * server sends GoAway when it shuts down, or when the token is about to expire. In the latter
+   * case, `renewalError` says why renewal failed.
    */
   private onGoAway(conn: MuxConnection, renewalError: string | undefined): void {
     const result = this.getDialResult(conn)
@@ -436,7 +451,8 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
   }
 
   private onLost(conn: MuxConnection, { code, message, cause }: YamuxError): void {
-    // The node counts a dropped tunnel as lost, not as moved.
+    // After an unexpected disconnect, the next tunnel is an ordinary reconnect, not a planned
+    // replacement.
     if (code !== 'peer-go-away') this.handshakeHeaders.isMoving = false
     const result = this.getDialResult(conn)
     if (result !== undefined)
@@ -457,7 +473,8 @@ export class ListenerTunnel implements NodeWaiter, QueuedDial {
     const retryMs = Math.round(Math.max(this.retryDelayMs(result), result.retryAfterMs) + extraMs)
     if (!this.redial.isStuck && this.retired.heldCount > 0) this.retireOldSessions()
     this.scheduleDial(retryMs, !wasConnected && !result.needsOtherNode)
-    // Searching for another node, or meeting a busy one, is expected while another tunnel is open.
+    // While the listener has another open tunnel, it is normal to be rejected by a busy or already
+    // connected node.
     const isNormal = (result.needsOtherNode || result.retryAfterMs > 0) && this.siblings.length > 0
     this.log.write({ reason, retryMs, isNormal, advice: this.options.getAdvice?.(reason) })
     this.handler.disconnected(reason, retryMs)

@@ -5,9 +5,9 @@ import type { ClientLogger } from '../connect/connect-options.ts'
 const WARN_AFTER_MS = 10_000
 
 /**
- * Detects when all of a listener's tunnels go to one node although the cluster has more, so that a
- * single node failure would make the endpoint unreachable. Logs when this persists, and when it
- * ends.
+ * Detects when all of a listener's tunnels are connected to one node in a multi-node cluster, which
+ * makes that node a single point of failure. Logs a warning if this persists, and logs again when
+ * it is resolved.
  */
 export class NodeSpreadMonitor {
   private readonly logger: ClientLogger | undefined
@@ -25,7 +25,10 @@ export class NodeSpreadMonitor {
     return this.sinceMs !== undefined
   }
 
-  /** Takes the tunnels' nodes, the cluster size and the configured number of tunnels. */
+  /**
+   * Updates the state from the connected nodes, the cluster size and the configured number of
+   * tunnels.
+   */
   update(nodes: readonly string[], nodeCount: number, wantedTunnels: number): void {
     const isOnOneNode = new Set(nodes).size === 1 && Math.min(nodeCount, wantedTunnels) > 1
     if (isOnOneNode === this.isOnOneNode) return
@@ -37,7 +40,7 @@ export class NodeSpreadMonitor {
     }
     this.sinceMs = undefined
     if (this.isReported && new Set(nodes).size > 1) {
-      this.logger?.info('tunnels lead to several nodes again', this.logFields)
+      this.logger?.info('tunnels are connected to several nodes again', this.logFields)
     }
     this.isReported = false
   }

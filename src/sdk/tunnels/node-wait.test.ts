@@ -15,12 +15,12 @@ function waiter(siblingCount = 1): NodeWaiter & { readonly told: number[] } {
   }
 }
 
-test('NodeWait: a single tunnel dials every 1 to 3 s', () => {
+test('NodeWait: a single waiting tunnel redials every 1 to 3 s', () => {
   expect(new NodeWait(() => 0).waitForNewNode(waiter())).toBe(1_000)
   expect(new NodeWait(() => 0.999).waitForNewNode(waiter())).toBeLessThanOrEqual(3_000)
 })
 
-test('NodeWait: a thousand tunnels together dial five times per second', () => {
+test('NodeWait: 1,000 waiting tunnels redial at a combined rate of five per second', () => {
   const wait = new NodeWait(() => 0.5)
   const delays = Array.from({ length: 1_000 }, () => wait.waitForNewNode(waiter()))
   expect(delays.at(-1)).toBe(200_000)
@@ -37,7 +37,7 @@ test('NodeWait: notifies each waiting tunnel once when a node joins', () => {
   expect([staying.told, gone.told]).toEqual([[2], []])
 })
 
-test('NodeWait: tunnels keep waiting while their siblings cover every node', () => {
+test('NodeWait: a tunnel keeps waiting until the cluster has a node that its listener is not connected to', () => {
   const wait = new NodeWait()
   const [second, third] = [waiter(1), waiter(2)]
   wait.waitForNewNode(second)
@@ -58,7 +58,7 @@ test('NodeWait: notifies each failed tunnel once when another tunnel reaches a n
   expect([failed.told, gone.told]).toEqual([[0], []])
 })
 
-test('NodeWait: a tunnel that fails again after an early dial waits out its full backoff', () => {
+test('NodeWait: a tunnel that redials early and fails again waits for its full backoff', () => {
   const wait = new NodeWait()
   const failing = waiter()
   for (let failures = 0; failures < 4; failures++) {

@@ -11,12 +11,16 @@ export interface NodeWaiter {
 }
 
 /**
- * A single waiting tunnel dials at this interval. Many together are limited to DIALS_PER_SECOND.
+ * Interval at which a tunnel redials while waiting for a node to join. With many waiting tunnels,
+ * the interval grows to keep the total rate within DIALS_PER_SECOND.
  */
 const POLL_INTERVAL_MS = 2_000
 const DIALS_PER_SECOND = 5
 
-/** Woken tunnels spread their dials over WAKE_BASE_MS plus SPACING_MS per tunnel. */
+/**
+ * To avoid a thundering herd, tunnels that are woken together spread their dials over WAKE_BASE_MS
+ * plus SPACING_MS per tunnel.
+ */
 const SPACING_MS = 5
 const WAKE_BASE_MS = 200
 
@@ -30,7 +34,7 @@ const WAKE_BASE_MS = 200
 export class NodeWait {
   private readonly waiters = new Set<NodeWaiter>()
   private readonly failed = new Set<NodeWaiter>()
-  /** Waiters that were woken early and have not failed since. */
+  /** Tunnels whose backoff was cut short and that have not failed since. */
   private readonly wokenEarly = new WeakSet<NodeWaiter>()
   private readonly random: Random
 
@@ -38,7 +42,10 @@ export class NodeWait {
     this.random = random
   }
 
-  /** Adds a tunnel that has no free node to connect to. Returns the delay until its next dial. */
+  /**
+   * Registers a tunnel whose listener is already connected to every node. Returns the delay until
+   * its next dial.
+   */
   waitForNewNode(waiter: NodeWaiter): number {
     this.waiters.add(waiter)
     const intervalMs = Math.max(POLL_INTERVAL_MS, (this.waiters.size * 1_000) / DIALS_PER_SECOND)
@@ -46,8 +53,9 @@ export class NodeWait {
   }
 
   /**
-   * Adds a tunnel that reached no node and is running its own backoff. Skipped after an early dial,
-   * since a tunnel that keeps failing while others succeed would otherwise dial in a loop.
+   * Registers a tunnel that failed to reach a node, so that it is woken when another tunnel
+   * connects. A tunnel that was just woken is not registered again, because it would dial in a
+   * tight loop if it kept failing while others succeed.
    */
   waitAfterFailure(waiter: NodeWaiter): void {
     if (!this.wokenEarly.delete(waiter)) this.failed.add(waiter)

@@ -61,7 +61,7 @@ test('RedialBackoff: a tunnel searching for another node dials seven times withi
   expect(search(new RedialBackoff(undefined, () => 0), 7)).toBeGreaterThan(500)
 })
 
-test('RedialBackoff: a long search slows to two dials every 2 to 6 s, and finally to two a minute', () => {
+test('RedialBackoff: a long search for another node backs off to two dials every 2 to 6 s, then to two per minute', () => {
   const redial = new RedialBackoff(undefined, () => 0.5)
   search(redial, 58)
   expect(search(redial, 2)).toBe(4_000)
@@ -78,7 +78,7 @@ test.each([1, 5, 30])(
   },
 )
 
-test('RedialBackoff: search and failure delays grow independently', () => {
+test('RedialBackoff: the backoff for finding another node is independent of the backoff for failed dials', () => {
   const redial = new RedialBackoff(undefined, () => 0)
   search(redial, 20)
   expect(redial.nextFailureDelayMs()).toBe(100)
@@ -88,7 +88,7 @@ test('RedialBackoff: search and failure delays grow independently', () => {
   expect([redial.nextFailureDelayMs(), search(redial, 2)]).toEqual([100, 130])
 })
 
-test('RedialBackoff: jitter spreads out the dials of tunnels that were lost together', () => {
+test('RedialBackoff: jitter spreads out the redials of tunnels that disconnected at the same time', () => {
   const delays = [0, 0.5, 0.999].map((random) => {
     const redial = new RedialBackoff(undefined, () => random)
     total(() => redial.nextFailureDelayMs(), 5)
@@ -97,7 +97,7 @@ test('RedialBackoff: jitter spreads out the dials of tunnels that were lost toge
   expect(delays).toEqual([1_600, 2_520, 3_518])
 })
 
-test('RedialBackoff: isStuck becomes true after two dials, but only for a while', () => {
+test('RedialBackoff: isStuck is temporarily true after two dials fail to find another node', () => {
   const redial = new RedialBackoff()
   const stuck = Array.from({ length: 20 }, () => {
     redial.nextSearchDelayMs()
@@ -107,7 +107,7 @@ test('RedialBackoff: isStuck becomes true after two dials, but only for a while'
   expect(stuck.lastIndexOf(true)).toBe(13)
 })
 
-test('RedialBackoff: isStuck becomes true again in each round of a long search', () => {
+test('RedialBackoff: isStuck becomes true again in each round of a long search for another node', () => {
   const redial = new RedialBackoff(undefined, () => 0.5)
   const stuck = Array.from({ length: 60 }, () => {
     redial.nextSearchDelayMs()

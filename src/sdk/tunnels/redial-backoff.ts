@@ -3,28 +3,28 @@ import type { BackoffOptions } from '../../std/backoff.ts'
 import type { Random } from '../../std/prng.ts'
 
 /**
- * Backoff between pairs of dials while searching for another node. Being turned away is not a
- * failure: behind a load balancer with three nodes, every third dial reaches the wrong node. The
- * delay grows in case the balancer always picks the same node.
+ * Backoff for finding a node that the listener is not yet connected to. Reaching an already
+ * connected node is not a failure: behind a load balancer with three nodes, every third dial does.
+ * The delay grows in case the balancer always picks the same node.
  *
- * The second dial of a pair follows immediately. A least-connections balancer sends it to another
- * node, because the first dial has just added a connection to this one. After a pause, dials from a
- * listener that is searching for this node could have evened out the counts again.
+ * Dials are made in pairs, with no delay within a pair. A least-connections balancer sends the
+ * second dial to a different node, because the first has just added a connection. With a delay,
+ * other listeners' dials could even out the connection counts in between.
  */
 const SEARCH_BACKOFF = { minMs: 200, maxMs: 4_000, factor: 1.3 } as const
 
 /**
- * In each round of ROUND_DIALS dials, the listener keeps its connections open from dial STUCK_FROM
- * to dial STUCK_UNTIL, to make the load balancer pick another node. It tries this in every round,
- * since the cluster may have changed.
+ * The search for a different node runs in rounds of ROUND_DIALS dials. From dial STUCK_FROM to dial
+ * STUCK_UNTIL of each round, the listener keeps duplicate tunnels open to make a least-connections
+ * load balancer pick another node. Every round repeats this, since the cluster may have changed.
  */
 const STUCK_FROM = 2
 const STUCK_UNTIL = 15
 const ROUND_DIALS = 20
 
 /**
- * After three rounds, assume that the URL points to a single node. The listener then keeps no extra
- * connections and dials only rarely.
+ * Number of dials after which the listener assumes that the URL points to a single node. It then
+ * keeps no duplicate tunnels and dials only every SLOW_SEARCH_MS.
  */
 const SEARCH_DIALS_MAX = 3 * ROUND_DIALS
 const SLOW_SEARCH_MS = 60_000
@@ -62,7 +62,10 @@ export class RedialBackoff {
     return Math.round(Math.min(this.maxMs, Number(retryAfter) * 1_000) * (1 + this.random() / 2))
   }
 
-  /** Returns the delay before the next dial in the search for another node. */
+  /**
+   * Returns the delay before the next attempt to reach a node that the listener is not yet
+   * connected to.
+   */
   nextSearchDelayMs(): number {
     const delayMs =
       this.searchDials < SEARCH_DIALS_MAX
@@ -87,7 +90,7 @@ export class RedialBackoff {
     return dials >= STUCK_FROM && dials < STUCK_UNTIL
   }
 
-  /** Ends the search. Called when a node accepts the tunnel. */
+  /** Resets the backoff for finding a different node. Called when a node accepts the tunnel. */
   resetSearch(): void {
     this.searchDials = 0
   }

@@ -8,7 +8,10 @@ const SERVER_CLOSE_WAIT_MS = 500
 /** A tunnel's replaced sessions, which are finishing their open streams. */
 export class RetiredSessions {
   private readonly sessions = new Set<MuxConnection>()
-  /** Sessions without a GoAway yet, which still serve requests and count at the load balancer. */
+  /**
+   * Duplicate sessions that are kept open to steer a least-connections load balancer to another
+   * node. They have not been sent a GoAway, so they still serve requests.
+   */
   private readonly held = new Set<MuxConnection>()
   private onEmpty: (() => void) | undefined
 
@@ -20,15 +23,16 @@ export class RetiredSessions {
     this.sessions.add(session)
   }
 
-  /** Adds a session that keeps serving requests until `goAway` is called. */
+  /** Adds a duplicate session, which keeps serving requests until `goAway` is called. */
   hold(session: MuxConnection): void {
     this.sessions.add(session)
     this.held.add(session)
   }
 
   /**
-   * Adds a session whose node is unresponsive. It refuses streams that arrive after the outage,
-   * since their requests may have been served elsewhere long ago and must not run again.
+   * Adds a session whose node is unresponsive. The session refuses any streams that arrive after
+   * the outage, because their requests may already have been retried elsewhere and must not run
+   * twice.
    */
   addSilent(session: MuxConnection): void {
     this.sessions.add(session)
@@ -78,9 +82,9 @@ function shutDownSession(session: MuxConnection): void {
 }
 
 /**
- * Like `shutDownSession`, for a listener that keeps running. It accepts streams that raced with the
- * GoAway, because the server cannot retry a large body. This project's servers close the session
- * themselves, but the Go Piko does not.
+ * Sends GoAway and closes the session once it is idle. Streams that raced with the GoAway are still
+ * accepted, because the server cannot retry a request with a large body. Piko nodes close the idle
+ * session themselves, but the Go Piko does not.
  */
 export function retireSession(session: MuxConnection): void {
   session.retire()

@@ -9,7 +9,10 @@ import { describeError } from '../../std/errors.ts'
 import { buildAuthorizationHeaders, isEnrollment } from '../connect/authorization-headers.ts'
 import type { ListenerTunnelOptions } from './listener-tunnel-options.ts'
 
-/** Longer waits are split up to ask the node again. Clocks drift by less than 1 s in an hour. */
+/**
+ * Maximum time to wait without asking the node for the remaining time. This bounds clock drift to
+ * less than 1 s.
+ */
 const WAIT_MAX_MS = 3_600_000
 
 /** Retry delay after the token function fails, or when the tunnel cannot open a stream. */
@@ -18,7 +21,7 @@ const RETRY_MS = 1_000
 const RETRY_FRACTION = 1 / 8
 const RETRY_MAX_MS = 30_000
 
-/** A node asks for another renewal this soon only if the token is about to expire. */
+/** If the node asks for the next renewal within this time, the token is about to expire. */
 const NEAR_EXPIRY_MS = 2 * RENEWAL_PAUSE_MS
 
 const NOOP_HANDLER = { data() {}, end() {}, drain() {}, reset() {} }
@@ -102,7 +105,7 @@ export class TokenRenewal {
       this.lastError = answer.error
       return this.warn(answer.error)
     }
-    this.lastError = answer.renewInMs < NEAR_EXPIRY_MS ? 'there is no newer one' : undefined
+    this.lastError = answer.renewInMs < NEAR_EXPIRY_MS ? 'no newer token is available' : undefined
     this.schedule(answer.renewInMs)
   }
 

@@ -11,12 +11,14 @@ export const DEFAULT_TUNNELS = 2
 /** How many node notices are remembered, so that each is logged only once. */
 const NOTICES_MAX = 16
 
-const HOSTS_IGNORED = 'this node is too old for claimed hosts: they do not lead to the endpoint'
+const HOSTS_IGNORED = 'this node is too old to support custom domains ("hosts"), so it will not route them to ' +
+  'the endpoint'
 
 /** Non-urgent dials are jittered over this time, since many listeners may dial at once. */
 const JITTER_MS = 1_000
 /**
- * A tunnel that was waiting on a sibling dials within this time after the sibling's state changes.
+ * Maximum delay before a waiting tunnel redials when another tunnel of the same listener connects
+ * or disconnects.
  */
 const EARLY_DIAL_MS = 200
 
@@ -42,17 +44,18 @@ export interface TunnelGroupHandler extends ListenerTunnelHandler {
 }
 
 /**
- * The tunnels of one listener. Each goes to a different node, so that a node failure affects only
- * the requests on that node.
+ * The tunnels of one listener. Each connects to a different node, so that a node failure affects
+ * only the requests on that node.
  *
- *     first tunnel ──connected: "n1, of 3 nodes"──▶ additional tunnels open, avoiding n1
+ *     primary tunnel ──connected to n1, 3 nodes──▶ additional tunnels open, avoiding n1
  *
- * Additional tunnels need an open tunnel to know which node to avoid. When none is open, the first
- * tunnel dials immediately and the rest about a second later. A tunnel that reaches a sibling's
- * node keeps searching.
+ * The primary tunnel is the one at index 0. Additional tunnels need an open tunnel to know which
+ * node to avoid. So when no tunnel is open, the primary dials immediately and the others about a
+ * second later. A tunnel that reaches an already connected node redials.
  *
- * The handler is notified when the first tunnel opens and when the last one is lost. The Go Piko
- * does not report a node ID, so against it the group has a single tunnel.
+ * The handler gets `connected` when any tunnel opens while none was open, and `disconnected` when
+ * none is left. A Go Piko server does not report a node ID, so the group opens only one tunnel to
+ * it.
  */
 export class TunnelGroup {
   private readonly options: TunnelGroupOptions
@@ -63,7 +66,10 @@ export class TunnelGroup {
   private readonly notices = new Set<string>()
   /** The URL that clients use to reach the endpoint, or undefined if no node has reported it. */
   publicUrl: string | undefined
-  /** Whether other machines also serve the endpoint. Logged once. */
+  /**
+   * True once a node has reported that other machines also serve the endpoint. Used to log this
+   * only once.
+   */
   private isShared = false
   private isUp = false
   private isClosing = false
@@ -93,7 +99,10 @@ export class TunnelGroup {
     return this.tunnels.filter(({ isConnected }) => isConnected).length
   }
 
-  /** Returns the RTT of each open tunnel. `node` is '' with the Go Piko. */
+  /**
+   * Returns the RTT of each open tunnel. `node` is empty for a Go Piko server, which reports no
+   * node ID.
+   */
   roundTrips(): { readonly node: string; readonly rttMs: number }[] {
     return this.tunnels.flatMap(({ node = '', rttMs }) =>
       rttMs === undefined ? [] : [{ node, rttMs }],
@@ -142,7 +151,8 @@ export class TunnelGroup {
     const siblings = (): string[] => {
       return this.tunnels.flatMap((other) => (other === tunnel ? [] : (other.node ?? [])))
     }
-    // Ask only while tunnels are missing. Existing tunnels search for nodes themselves.
+    // Ask to be notified of new nodes only while fewer tunnels exist than configured. An existing
+    // tunnel looks for a new node by itself.
     const wantsNodes = (): number => (this.tunnels.length < this.wantedCount ? this.wantedCount : 0)
     const extraDelayMs = (): number => this.extraDelayMs(tunnel)
     const tunnel: ListenerTunnel = new ListenerTunnel(
@@ -186,14 +196,17 @@ export class TunnelGroup {
     if (this.connectedCount >= count) this.handler.allConnected?.()
   }
 
-  /** Logs what the handshake reported, only once, although every tunnel gets it on each connect. */
+  /**
+   * Stores the public URL and logs the node's warnings. Each warning is logged only once, although
+   * every handshake repeats it.
+   */
   private onHandshakeAccepted({ notice, publicUrl, otherMachines, features }: HandshakeInfo): void {
     this.publicUrl = publicUrl
     const { hosts = [] } = this.options
     if (hosts.length > 0 && !features.has('claimed-hosts')) this.warnOnce(HOSTS_IGNORED)
     if (otherMachines > 0 && !this.isShared) {
       this.isShared = true
-      this.options.logger?.info('other machines serve the endpoint, too, and share its requests', {
+      this.options.logger?.info('other machines also serve this endpoint and share its requests', {
         'endpoint-id': this.options.endpointId,
         'other-machines': otherMachines,
       })
@@ -213,16 +226,16 @@ export class TunnelGroup {
     this.updateSpread(tunnel)
     if (this.isConnected) return
     const [first] = this.tunnels
-    // The first tunnel was waiting only because another one was open.
+    // The last open tunnel was lost, so the primary tunnel should stop waiting and redial now.
     if (this.isUp && first !== tunnel) first?.dialEarly(EARLY_DIAL_MS, false)
     this.isUp = false
     this.handler.disconnected(reason, retryMs)
   }
 
   /**
-   * Returns a lost tunnel's extra reconnect delay. If a sibling is open, it adds jitter, since many
-   * listeners may have lost tunnels together. If none is open, additional tunnels give the first
-   * one time to connect.
+   * Returns an extra reconnect delay for a lost tunnel. If the listener has another open tunnel,
+   * the delay is jitter, since many listeners may have lost tunnels at once. Otherwise the delay
+   * lets the primary tunnel (index 0) connect before the others.
    */
   private extraDelayMs(tunnel: ListenerTunnel): number {
     const random = Math.random()
@@ -239,7 +252,10 @@ export class TunnelGroup {
     this.spreadMonitor.update(nodes, nodeCount, this.wantedCount)
   }
 
-  /** Removes a rejected tunnel. The listener counts as rejected once no tunnel is left. */
+  /**
+   * Removes a permanently rejected tunnel. The listener is reported as rejected once all its
+   * tunnels have been.
+   */
   private onRejected(tunnel: ListenerTunnel, reason: PikoError): void {
     this.handler.tunnelDown?.(reason)
     this.tunnels.splice(this.tunnels.indexOf(tunnel), 1)

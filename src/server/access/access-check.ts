@@ -27,7 +27,10 @@ export interface AccessCheck extends AccessRequest {
   request: EdgeRequest
   mount: Mount | undefined
   tenantId: string
-  /** Distinguishes the tenant from a later tenant that is created with the same id. */
+  /**
+   * Identifies this instance of the tenant. It changes if the tenant is deleted and recreated with
+   * the same id.
+   */
   incarnation: string | undefined
   /**
    * Undefined if no token can be required: no keys or tenants are configured, or this is a TLS
@@ -35,7 +38,8 @@ export interface AccessCheck extends AccessRequest {
    */
   token: TokenResult | undefined
   /**
-   * Why the share link cookie was rejected. Used as the reply if the request then lacks a token.
+   * The rejection of an invalid share link cookie. It is sent as the reply if the request has no
+   * bearer token either.
    */
   linkRefusal: { readonly reply: LocalReply; readonly denied?: Denied } | undefined
   /** Set for connections that arrive on a TCP port. */
@@ -43,7 +47,7 @@ export interface AccessCheck extends AccessRequest {
   routeKey: RouteKey
   policy: EndpointPolicy
   ruleSelection: RuleSelection
-  /** The proofs with which the request satisfied its rules, in rule order. */
+  /** The accepted credentials that satisfied the request's access rules, in rule order. */
   proofs: readonly Proof[]
   /** The authenticated caller. Set even if a rule then denies the request. */
   caller: Caller | undefined

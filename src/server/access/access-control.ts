@@ -61,15 +61,17 @@ export interface AccessControlOptions {
   readonly quotas: TenantQuotas
   readonly tenants: TenantDirectory
   readonly policies: EndpointPolicies
-  /** See ClusterTable.resolveHostLabel. */
+  /**
+   * Resolves a case-insensitive host label to an endpoint id. See ClusterTable.resolveHostLabel.
+   */
   readonly endpointOfLabel: (prefix: string, label: string) => string | undefined
-  /** See ClusterTable.mayServeHttp. */
+  /** Whether the endpoint may be an HTTP service. See ClusterTable.mayServeHttp. */
   readonly mayServeHttp: (routeKey: RouteKey) => boolean
   readonly hosts: HostDirectory
   readonly internalHosts: readonly InternalHostHandler[]
   readonly methods: ReadonlyMap<string, AccessMethod>
   readonly rates: RuleRates
-  /** `proxy.links` */
+  /** Whether share links are enabled (`proxy.links`). */
   readonly areLinksEnabled: boolean
 }
 
@@ -137,8 +139,8 @@ export class AccessControl {
     const check = createAccessCheck(request, client)
     const verdict = firstReply(this.steps, ({ run }) => run(check))
     if (!(verdict instanceof Promise)) return this.toDecision(check, verdict)
-    // Check again: access may have been revoked during the wait, before the connection was tracked
-    // as open.
+    // Re-evaluate after an asynchronous check. Access may have been revoked in the meantime, and
+    // the connection is not yet tracked in OpenConnections.
     return verdict
       .then((reply) => reply ?? this.reevaluate(check))
       .catch(toInternalError)
@@ -146,23 +148,23 @@ export class AccessControl {
   }
 
   /**
-   * Decides on a TLS connection by the SNI host in its ClientHello. Returns undefined if the host
-   * does not map to a TLS passthrough endpoint. A listener can never take over one of Piko's
-   * internal hosts.
+   * Runs access control for a TLS connection, based on the SNI host in its ClientHello. Returns
+   * undefined if the host does not map to a TLS passthrough endpoint. A listener can never take
+   * over one of Piko's internal hosts.
    */
   decideTls(request: EdgeRequest, client: Client): Decision | undefined {
     const check = createAccessCheck(request, client)
     const verdict = firstReply(this.steps, ({ run }) => run(check))
     assert(
       !(verdict instanceof Promise),
-      'a TLS connection has no credentials to verify asynchronously',
+      'access control must be synchronous for TLS connections',
     )
     return check.policy.isTlsPassthrough ? this.toDecision(check, verdict) : undefined
   }
 
   /**
-   * Decides on a connection to a TCP port. `current` looks up the port again when the connection is
-   * re-evaluated.
+   * Runs access control for a connection to a TCP port. `lookUpPort` returns the port's current
+   * configuration when the connection is re-evaluated.
    */
   decidePort(request: EdgeRequest, client: Client, port: TcpPort, current: PortLookup): Decision {
     const check = createAccessCheck(request, client)
@@ -170,14 +172,14 @@ export class AccessControl {
     check.tenantId = port.tenantId
     check.incarnation = port.incarnation
     check.port = current
-    // Record the port's expiry as a proof, because a worker has no other way to learn that the port
-    // has expired.
+    // Store the port's expiry time with the connection's credentials. A worker process has no other
+    // way to learn that the port has expired.
     if (untilMs)
       check.proofs = [{ method: 'public', caller: undefined, expiresAtMs: () => untilMs }]
     const verdict = firstReply(this.steps, ({ run }) => run(check))
     assert(
       !(verdict instanceof Promise),
-      'a TCP connection has no credentials to verify asynchronously',
+      'access control must be synchronous for TCP connections',
     )
     return this.toDecision(check, verdict)
   }
@@ -188,7 +190,7 @@ export class AccessControl {
   reevaluate(original: AccessCheck): Verdict {
     const check = { ...original, proofs: [], caller: undefined, original }
     const verdict = firstReply(this.repeatedSteps, ({ run }) => run(check))
-    assert(!(verdict instanceof Promise), 'recorded credentials are not verified again')
+    assert(!(verdict instanceof Promise), 're-evaluating access must be synchronous')
     return verdict
   }
 
@@ -297,8 +299,8 @@ export class AccessControl {
   }
 
   /**
-   * Rejects a session if a public endpoint shares its host. Checked on every request, because rules
-   * can change at run time.
+   * Rejects a cookie session if a public endpoint is served on the same host, and so shares the
+   * origin. Checked on every request, because rules can change at run time.
    */
   private guardSession(check: AccessCheck): Verdict {
     const { hosts, policies, tenants } = this.options
@@ -360,8 +362,8 @@ function admit(check: AccessCheck): undefined {
 }
 
 /**
- * An open connection must also pass the filters it was admitted with, since those know its
- * destination.
+ * Runs the endpoint's request filters. When an open connection is re-evaluated, the filters that
+ * originally admitted it run too, because only they know the connection's destination.
  */
 function applyFilters(check: AccessCheck): Verdict {
   let verdict: Verdict

@@ -5,9 +5,8 @@ import type { Caller } from './caller.ts'
 import type { AccessRule, AccessMethodName } from './rules/settings.ts'
 
 /**
- * Credentials that an access method has accepted. The rule's `claims` have not been checked yet. An
- * open connection keeps its proofs and is re-evaluated against them, without calling the method
- * again.
+ * The result of a successful authentication. The rule's `claims` have not been checked yet. An open
+ * connection keeps these results, so it can be re-evaluated without authenticating again.
  */
 export interface Proof {
   readonly method: AccessMethodName
@@ -23,14 +22,14 @@ export interface Proof {
   /** Validated headers to add to the service's response. */
   readonly responseHeaders?: Readonly<RawHeaders> | undefined
   /**
-   * Whether the proof also satisfies another rule that allows this method. If omitted, it satisfies
-   * every such rule.
+   * Whether these credentials are also valid for another rule that allows the same method. If
+   * omitted, they are valid for all rules that allow the method.
    */
   readonly satisfies?: (rule: AccessRule) => boolean
   /**
-   * Returns when the proof expires, given that its connection last transferred data at `usedAtMs`
-   * (both Unix time in ms). Polled every second. If omitted, the proof is valid as long as its
-   * connection.
+   * Returns when the credentials expire, given that the connection last transferred data at
+   * `usedAtMs` (both Unix time in ms). Polled every second. If omitted, the credentials stay valid
+   * until the connection closes.
    */
   readonly expiresAtMs?: (usedAtMs: number) => number
 }

@@ -10,8 +10,8 @@ import type { Mount } from '../hosts/host-paths.ts'
  */
 export interface AccessRequest {
   /**
-   * `isTcp` is true for TCP and TLS connections. Raw ones (not wrapped in a WebSocket) have the
-   * `protocol` TCP or TLS.
+   * The client's request. `request.isTcp` is true for TCP and TLS connections. If the connection is
+   * not wrapped in a WebSocket, `request.protocol` is TCP or TLS.
    */
   readonly request: EdgeRequest
   /** Set if the host routes by path. `request.target` still includes the path prefix. */

@@ -36,7 +36,7 @@ const PIKO_IDENTITY_HEADERS = ['x-forwarded-user', 'x-forwarded-email', 'x-forwa
  */
 const CREDENTIALS = new Set(['authorization', 'cookie'])
 
-/** Many servers reject longer headers. */
+/** The maximum size of an identity header's value. Many servers reject longer headers. */
 const VALUE_BYTES_MAX = 8_000
 
 const NONE: Readonly<RawHeaders> = []
@@ -65,7 +65,9 @@ export function parseForwardAuthCaller(headers: Readonly<RawHeaders>): Caller | 
   return { subject, email, groups }
 }
 
-/** Whether `name` is a forward auth identity header, in any spelling. */
+/**
+ * Whether `name` is a forward auth identity header, including variants such as `X_Forwarded_User`.
+ */
 export function isForwardAuthHeader(name: string): boolean {
   return (
     matchesAnyName(name, FORWARD_NAMES) ||
@@ -87,7 +89,9 @@ export function withoutReservedHeaders(
   return removeHeaders(headers, isReserved)
 }
 
-/** Removes the headers with the given names, in any spelling. */
+/**
+ * Removes the headers with the given names, including variants that differ in case or separators.
+ */
 export function withoutNamedHeaders(
   headers: Readonly<RawHeaders>,
   names: readonly string[],

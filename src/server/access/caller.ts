@@ -15,7 +15,7 @@ export interface Caller extends Revocable {
   readonly claims?: Claims | undefined
 }
 
-/** RFC 5321 §4.5.3.1.3 */
+/** The maximum length of an email address (RFC 5321 §4.5.3.1.3). */
 const EMAIL_MAX = 254
 /** The maximum length of a subject (OpenID Connect Core §2). */
 const NAME_MAX = 255

@@ -84,7 +84,7 @@ test.each([
   '[::1]443',
   '1::2::3',
   `fe80::1%${'a'.repeat(100)}`,
-])('TrustedProxies: the entry "%s" leaves the client IP unverified', (entry) => {
+])('TrustedProxies: the X-Forwarded-For entry "%s" leaves the client IP unverified', (entry) => {
   expect(found([entry])).toBe('10.0.0.2?')
 })
 

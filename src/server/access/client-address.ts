@@ -39,8 +39,9 @@ export interface ProxyTrust {
 }
 
 const UNVERIFIED_REASONS = {
-  unread: 'it is a trusted proxy, and X-Forwarded-For has further entries before it',
-  malformed: 'the entry of X-Forwarded-For that this proxy wrote is not an address',
+  unread: 'the address is a trusted proxy, but X-Forwarded-For has more entries than trusted_hops ' +
+    'allows',
+  malformed: 'the X-Forwarded-For entry added by this proxy is not a valid IP address',
 } as const
 
 /** The minimum interval between two warnings with the same reason. */
@@ -148,14 +149,14 @@ function joinForwardedFor(headers: Readonly<RawHeaders>): string | undefined {
 }
 
 /**
- * Fast path for addresses that are already in canonical form. Parsing them would add a tenth to the
- * cost of a request.
+ * Fast path for IP addresses that are already in canonical form. Parsing them would make each
+ * request about 10% more expensive.
  */
 const PLAIN_IPV4 =
   /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)\.){3}(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)$/
 const PLAIN_IPV6 = /^(?:[1-9a-f][\da-f]{0,3}:){7}[1-9a-f][\da-f]{0,3}$/
 
-/** `[2001:db8::1]`, `[2001:db8::1]:443` or `192.0.2.1:443` */
+/** Matches `[2001:db8::1]`, `[2001:db8::1]:443` or `192.0.2.1:443`. */
 const BRACKETED_OR_WITH_PORT = /^(?:\[(.*:.*)\](?::\d{1,5})?|([\d.]+):\d{1,5})$/
 
 /** An IPv6 zone id identifies one of the proxy's interfaces (RFC 4007 §11). */

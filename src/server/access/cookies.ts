@@ -20,7 +20,7 @@ const CDN_CACHE_HEADER = /^(?:.+-cache-control|surrogate-control|x-accel-expires
 const SHARED_CACHE_DIRECTIVE =
   /(?:^|,)\s*(?:public|s-maxage|private)\s*(?:=\s*(?:"[^"]*"|[^,]*))?\s*(?=,|$)/gi
 
-/** One of Piko's cookies. */
+/** Reads and writes a cookie that Piko sets, such as a session cookie. */
 export class Cookie {
   private readonly name: string
   private readonly start: string

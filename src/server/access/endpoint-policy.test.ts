@@ -46,7 +46,7 @@ test("EndpointPolicies: a policy reflects the endpoint's rules, listeners and TL
   expect(policies.get(asRouteKey('mcp-a')).balancing?.affinity?.kind).toBe('mcp')
 })
 
-test('EndpointPolicies: calls filter providers again only after a change', () => {
+test('EndpointPolicies: caches the results of filter providers until a change occurs', () => {
   const source = vi.fn<FilterProvider>()
   const { policies } = policiesOf(source)
   const asked = () => {
@@ -64,7 +64,7 @@ test('EndpointPolicies: calls filter providers again only after a change', () =>
   expect(asked()).toEqual([SHOP, WIKI])
 })
 
-test('EndpointPolicies: unknown endpoints get their filters but evict no cached policy', () => {
+test('EndpointPolicies: filters apply to unknown endpoints, but their policies never evict cached policies', () => {
   const filter = {}
   const { policies } = policiesOf(() => filter)
   const ofShop = policies.get(SHOP)
@@ -80,7 +80,7 @@ test('EndpointPolicies: the cache size is bounded', () => {
   expect(policies.get(SHOP)).not.toBe(ofShop)
 })
 
-test('EndpointPolicies: the first filter that rejects a listener wins', () => {
+test('EndpointPolicies: a listener is rejected by the first filter that denies it', () => {
   const refusing = (status: number) => () => ({
     listener: () => ({ status, error: 'no', kind: 'request' }) as const,
   })

@@ -14,13 +14,15 @@ export interface EndpointPolicy {
    * decides.
    */
   readonly rules: readonly AccessRule[]
-  /** In the order their providers were added. Empty if no feature applies to the endpoint. */
+  /**
+   * The request filters that features apply to the endpoint, in registration order. May be empty.
+   */
   readonly filters: readonly RequestFilter[]
   /** True for TLS passthrough: the service has the certificate and terminates TLS itself. */
   readonly isTlsPassthrough: boolean
   /**
-   * Undefined if any upstream may serve any request. Otherwise ListenerSelectors picks the
-   * upstream.
+   * Session affinity and label routing for the endpoint. Undefined if any upstream may serve any
+   * request.
    */
   readonly balancing: EndpointBalancing | undefined
 }
@@ -57,7 +59,7 @@ export class EndpointPolicies {
     options.accessRules.watch(() => this.changed())
   }
 
-  /** Registers a callback that runs on every call to `changed`. */
+  /** Registers a callback that runs whenever a policy is invalidated. */
   watch(onChange: (routeKey?: RouteKey) => void): void {
     this.watchers.push(onChange)
   }

@@ -52,7 +52,7 @@ const providerFields = {
   tls: clientTlsSection('the provider'),
 }
 
-/** `proxy.login` */
+/** The `proxy.login` configuration section. */
 export const proxyLoginSection = section(
   {
     url: url({
@@ -66,12 +66,13 @@ export const proxyLoginSection = section(
     ...providerFields,
   },
   {
-    help: 'The OIDC provider for access rules that allow login or oauth. login requires client_id.',
+    help: 'The OIDC provider for access rules that allow "login" or "oauth". "login" also ' +
+      'requires client_id.',
     check: (login) => validateProvider(login),
   },
 )
 
-/** `admin.login` */
+/** The `admin.login` configuration section. */
 export const adminLoginSection = section(
   {
     url: url({
@@ -99,8 +100,8 @@ export const adminLoginSection = section(
       if (issuer === '' && clientId === '' && (hasUsers || login.url !== '')) yield 'missing issuer'
       if (issuer === '') return
       if (clientId === '') yield 'missing client id'
-      if (login.url === '') yield 'missing url: the provider redirects browsers back to it'
-      if (!hasUsers) yield 'missing read or write: list the claims of the users who may log in'
+      if (login.url === '') yield 'missing url, which is needed to build the OIDC redirect URI'
+      if (!hasUsers) yield 'missing "read" or "write": list the claims of the users who may log in'
     },
   },
 )
@@ -140,7 +141,7 @@ export function* validateLogins(config: {
   for (const at of ['proxy', 'admin'] as const) {
     if (!hasLogin(config[at].login) || config.cluster.secret.isSet) continue
     const remedy = 'set the same secret on all nodes, e.g. from openssl rand -hex 32'
-    yield { at, text: `${at}.login needs cluster.secret, which encrypts the sessions: ${remedy}` }
+    yield { at, text: `${at}.login requires cluster.secret to encrypt sessions: ${remedy}` }
   }
   const error = validateProxyLogin(config.proxy)
   if (error !== undefined) yield { at: 'proxy', text: error }
@@ -149,15 +150,17 @@ export function* validateLogins(config: {
 function validateProxyLogin(proxy: ProxyLoginSettings): string | undefined {
   const oauthRule = proxy.access.find(({ allow }) => allow.includes('oauth'))
   if (oauthRule !== undefined && proxy.login.issuer === '') {
-    return `the rule for ${oauthRule.endpoint} allows oauth, which needs proxy.login.issuer`
+    return `the access rule for ${oauthRule.endpoint} allows "oauth", but proxy.login.issuer is ` +
+      'not set'
   }
   if (!hasLogin(proxy.login)) {
     const rule = proxy.access.find(({ allow }) => allow.includes('login'))
-    return rule && `the rule for ${rule.endpoint} allows login, which needs proxy.login.client_id`
+    return rule && `the access rule for ${rule.endpoint} allows "login", but proxy.login.client_id is not set`
   }
   const origin = getCallbackOrigin(proxy)
   if (origin === undefined) {
-    return 'proxy.login needs url, or a proxy.public_url such as https://*.piko.example.com'
+    return 'proxy.login requires proxy.login.url, or a wildcard proxy.public_url such as ' +
+      'https://*.piko.example.com'
   }
   if (proxy.publicUrl === '') return undefined
   const publicUrl = new URL(proxy.publicUrl)
@@ -165,7 +168,7 @@ function validateProxyLogin(proxy: ProxyLoginSettings): string | undefined {
     return `browsers store the proxy.login cookie only over TLS: proxy.public_url ${NOT_SECURE}`
   }
   const isShared = publicUrl.hostname === new URL(origin).hostname
-  return isShared ? 'proxy.login.url must use a different host than public_url' : undefined
+  return isShared ? 'proxy.login.url must use a different host than proxy.public_url' : undefined
 }
 
 function* validateProvider(
@@ -177,7 +180,7 @@ function* validateProvider(
 ): Generator<Diagnostic> {
   yield* validateCallerSettings(login)
   if (hasLogin(login) && login.issuer === '') yield 'missing issuer'
-  if (!hasLogin(login) && login.clientSecret.isSet) yield 'client secret without a client id'
+  if (!hasLogin(login) && login.clientSecret.isSet) yield 'client_secret is set, but client_id is missing'
 }
 
 function validateUrl(name: string, value: string): string | undefined {

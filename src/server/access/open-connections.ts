@@ -11,7 +11,7 @@ import { displayName } from '../tenants/route-key.ts'
 import type { AccessCheck } from './access-check.ts'
 import type { AccessControl } from './access-control.ts'
 
-/** Upgrades to other protocols count as WebSockets. */
+/** The kinds of tracked connection. Upgrades to other protocols count as WebSockets. */
 const KINDS = ['request', 'websocket', 'tcp', 'tls'] as const
 export type ConnectionKind = (typeof KINDS)[number]
 
@@ -31,7 +31,9 @@ export class OpenConnection implements Slotted {
   readonly check: AccessCheck
   readonly kind: ConnectionKind
   readonly exchange: () => AbortableExchange
-  /** True if something has changed since the connection was last evaluated. */
+  /**
+   * True if the policy or the credentials have changed since the connection's last access check.
+   */
   isStale = false
   slot = 0
   private byteCount = -1
@@ -43,7 +45,10 @@ export class OpenConnection implements Slotted {
     this.kind = kind
   }
 
-  /** Drops expired proofs. Traffic in either direction counts as activity for idle timeouts. */
+  /**
+   * Drops the connection's expired credentials. Traffic in either direction resets their idle
+   * timeout.
+   */
   dropExpiredProofs(nowMs: number): void {
     const { check } = this
     if (!check.proofs.some(({ expiresAtMs }) => expiresAtMs)) return

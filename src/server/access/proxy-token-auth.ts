@@ -15,8 +15,8 @@ import type { Verdict } from './access-request.ts'
 import { callerFromClaims } from './caller.ts'
 
 /**
- * A failure on one of these claims shows that the token is meant for someone else, such as the
- * service.
+ * If validation fails on one of these claims, the token is not a Piko token. It is meant for
+ * another recipient, such as the upstream service.
  */
 const FOREIGN_CLAIMS: ReadonlySet<string> = new Set(['kid', 'alg', 'iss', 'aud', UNKNOWN_ISSUER])
 
@@ -39,7 +39,10 @@ const ANONYMOUS_PROOF: Proof = { method: 'token', caller: undefined }
  */
 export class ProxyTokenAuth {
   private readonly gate: ProxyGate
-  /** Caches the proof for each grant. A grant lives as long as its token is cached. */
+  /**
+   * Caches the authentication result for each verified token. An entry lives as long as the token
+   * is in the token cache.
+   */
   private readonly proofs = new WeakMap<Grant, Proof>()
 
   constructor(gate: ProxyGate) {
@@ -141,8 +144,8 @@ export class ProxyTokenAuth {
   }
 
   /**
-   * Counts the denial and builds the reply. An agent or CLI that connected to the wrong port is
-   * told so, or it would suspect its token.
+   * Counts the denial and builds the reply. If an agent or the CLI connected to the wrong port, the
+   * reply says so, because the user would otherwise assume that the token is invalid.
    */
   private refuse({ request, original }: AccessCheck, denied: Denied): LocalReply {
     if (original === undefined) this.gate.refuse(denied)
@@ -151,7 +154,7 @@ export class ProxyTokenAuth {
   }
 }
 
-/** Returns the grant of the request's token, if the token was verified. */
+/** Returns the permissions of the request's token, or undefined if the token was not verified. */
 export function getGrant({ token }: AccessCheck): Grant | undefined {
   return token === undefined || 'refused' in token.outcome ? undefined : token.outcome.grant
 }
@@ -161,7 +164,7 @@ export function lacksKeys({ token }: AccessCheck): boolean {
   return token === undefined || (!('refused' in token.outcome) && token.outcome.grant === undefined)
 }
 
-/** Whether the request has a bearer token, for Piko or for anyone else. */
+/** Whether the request has a bearer token, whether or not it is a Piko token. */
 export function hasBearer({ token }: AccessCheck): boolean {
   return typeof token?.credentials.token === 'string'
 }
@@ -188,7 +191,8 @@ function findDenial({ token, request: { endpointId } }: AccessCheck): Denied | u
 }
 
 /**
- * Whether the token is a Piko token, valid or not. Also true while the keys cannot rule that out.
+ * Whether the token may be a Piko token, valid or not. Also true if the available keys are not
+ * enough to tell.
  */
 function mayBePikoToken({ credentials, outcome }: TokenResult): boolean {
   if (!('refused' in outcome)) return outcome.grant !== undefined

@@ -56,7 +56,8 @@ export function* validateSharedOrigins(
       if (neighbour === undefined) continue
       const text =
         `hosts: on ${host}, pages of the public endpoint ${neighbour} could use the login ` +
-        `sessions of ${endpointId}; move it to its own host, or set share_origin in its rule`
+          `sessions of ${endpointId}; move ${neighbour} to its own host, or set share_origin ` +
+          'in its host rule'
       yield { at: 'proxy', text }
     }
   }

@@ -4,10 +4,11 @@ import type { AccessRequest, Verdict } from './access-request.ts'
 /** Hooks through which a feature filters an endpoint's traffic, regardless of the caller. */
 export interface RequestFilter {
   /**
-   * Runs for requests that passed the rules and the token check. A TLS client gets a TLS alert
-   * instead of the reply. It is called again whenever the open connection is re-evaluated, even
-   * after its provider has returned a different filter, so it must be synchronous and must not
-   * count requests.
+   * Runs for requests that passed the access rules and the token check. A TLS client gets a TLS
+   * alert instead of the reply.
+   *
+   * The hook runs again whenever an open connection is re-evaluated, even if the endpoint has a
+   * different filter by then. It must be synchronous and must not count requests.
    */
   request?(access: AccessRequest): Verdict
   /** Removes headers that must not reach the service from an admitted request. */

@@ -26,8 +26,8 @@ export function buildServiceRequest(check: AccessCheck): EdgeRequest {
   }
   const methodHeaders = proofs.find(({ serviceHeaders }) => serviceHeaders)?.serviceHeaders
   const callerHeaders = policy.rules.length === 0 ? undefined : buildCallerHeaders(caller)
-  // Copy each property explicitly: a spread that adds properties costs more than the rest of rule
-  // evaluation.
+  // Copy each property explicitly for speed. An object spread that adds properties would take
+  // longer than evaluating the access rules.
   return {
     protocol: request.protocol,
     method: request.method,
@@ -57,15 +57,15 @@ function sanitizeClientHeaders(check: AccessCheck): Readonly<RawHeaders> {
   }
   if (policy.rules.length > 0) headers = withoutReservedHeaders(headers, policy.rules)
   if (check.mount !== undefined) headers = withoutNamedHeaders(headers, PATH_OVERRIDE_HEADERS)
-  // buildForwardedHead removes the other header that can carry the token.
+  // The token can also be in `x-piko-authorization`, which `buildForwardedHead` removes.
   if (hasPikoTokenInAuthorization(check)) headers = withoutHeader(headers, 'authorization')
   for (const filter of policy.filters) headers = filter.stripHeaders?.(headers) ?? headers
   return headers
 }
 
 /**
- * Keeps the headers of `first` whose names are also in `second`, that is, those that neither access
- * method removed.
+ * Returns the headers of `first` whose names also appear in `second`. When two access methods each
+ * strip their credentials, this applies both removals.
  */
 function intersectHeaders(first: Readonly<RawHeaders>, second: Readonly<RawHeaders>): RawHeaders {
   const names = new Set(second.filter((_, i) => i % 2 === 0))

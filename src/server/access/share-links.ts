@@ -55,7 +55,9 @@ const METHOD_NOT_ALLOWED: LocalReply = {
 }
 
 /**
- * Applies to every endpoint, because x-piko-endpoint makes any service reachable under any host.
+ * Stops services from setting share link cookies, and marks responses to share link sessions as
+ * private. It applies to every endpoint, because `x-piko-endpoint` makes any service reachable
+ * under any host.
  */
 export const LINK_FILTER: RequestFilter = {
   response: (headers, _status, { request: { grant } }) => {
@@ -176,7 +178,10 @@ export class ShareLinks {
   }
 }
 
-/** Each endpoint has its own cookie, because several endpoints may share a host. */
+/**
+ * Returns the endpoint's share link cookie. Each endpoint has a separate cookie, because several
+ * endpoints may share a host.
+ */
 function getLinkCookie({ endpointId = '' }: EdgeRequest): Cookie {
   return new Cookie(`link-${hash('sha256', endpointId.toLowerCase(), 'hex').slice(0, 16)}`)
 }

@@ -8,7 +8,10 @@ export interface TcpPort {
   readonly endpointId: string
   /** Empty if there is no tenant. */
   readonly tenantId: string
-  /** Distinguishes a tenant created at run time from a later tenant with the same id. */
+  /**
+   * For a tenant created at run time, identifies this instance of it. The value changes if the
+   * tenant is deleted and recreated with the same id.
+   */
   readonly incarnation?: string | undefined
   readonly networks: readonly string[]
   readonly isPublic: boolean
@@ -33,8 +36,8 @@ const MAY_BE_HTTP = requestError(
 const networkSets = new WeakMap<TcpPort, CidrSet>()
 
 /**
- * Whether the port is public or has an IP allowlist, either of which replaces a token. Clients of
- * any other port are treated as unauthenticated.
+ * Whether the port admits clients without a token, because it is public or has an IP allowlist.
+ * Clients of any other port are treated as unauthenticated.
  */
 export function authorizesClients({ isPublic, networks }: TcpPort): boolean {
   return isPublic || networks.length > 0
@@ -55,9 +58,9 @@ export function checkPortAccess(port: TcpPort | undefined, access: AccessRequest
 }
 
 /**
- * Checks whether a port may replace the token that a rule requires. It may not if the service could
- * be a web server: under such a rule the server trusts the identity headers, which a raw TCP client
- * could forge.
+ * Checks whether a TCP port's clients may skip the token that an access rule requires. They may not
+ * if the service could be a web server, because that server trusts Piko's identity headers and a
+ * raw TCP client could forge them.
  */
 export function checkPortReplacesToken(
   rule: AccessRule,

@@ -20,22 +20,24 @@ export interface LoginDocument {
   readonly user?: string | undefined
 }
 
-/** The result of authorizing a request by its login session. */
+/** The result of authorizing a request with a login session. */
 export interface AdminSession {
   readonly identity: Identity
   readonly responseHeaders: Readonly<Record<string, string>>
   /**
-   * Returns whether the session has ended. A response that is still streaming counts as session
-   * activity.
+   * Returns whether the login session has ended. Called periodically while a response is streaming,
+   * which counts as session activity.
    */
   readonly hasEnded: () => boolean
 }
 
 /** Browser login for the admin port, provided by a feature as an alternative to tokens. */
 export interface AdminLogin {
-  /** Serves the login flow's own routes. Returns undefined for any other path. */
+  /** Serves the routes of the login flow. Returns undefined for any other path. */
   serveLoginPath(request: LocalRequest, url: URL): LocalReply | Promise<LocalReply> | undefined
-  /** Authorizes a request by its session. Returns undefined if the request has no session. */
+  /**
+   * Authorizes a request using its login session. Returns undefined if the request has no session.
+   */
   admit(request: LocalRequest, scope: AdminScope): AdminSession | LocalReply | undefined
   describe(request: LocalRequest): LoginDocument
 }

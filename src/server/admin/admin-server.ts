@@ -33,18 +33,23 @@ export interface AdminServerOptions {
   readonly operations: readonly BoundOperation[]
   readonly metrics: Metrics
   readonly logger: Logger
-  /** Set if the port serves TLS. */
+  /** The port's TLS settings, or undefined if it serves plain HTTP. */
   readonly security?: PortSecurity | undefined
   /** Client TLS settings for forwarding to other nodes' admin ports. */
   readonly forwardTls: () => ClientTls
   readonly gate: AdminGate
-  /** If set, the port always requires authentication, even if the gate has no keys. */
+  /**
+   * Browser login. If set, the port requires authentication even if no token keys are configured.
+   */
   readonly login?: AdminLogin | undefined
   /** Returns whether a Host header value is an allowed host name for this port. */
   readonly isAllowedHost: (host: string) => boolean
   /** Whether the port is bound to a loopback address. */
   readonly isLoopbackPort: boolean
-  /** Whether the node receives no gossip although its peers are alive, which makes it not ready. */
+  /**
+   * Returns whether the node is isolated: its peers are alive, but it receives no gossip from them.
+   * An isolated node reports not ready.
+   */
   readonly isIsolated: () => boolean
   /** Whether /metrics is served without a token. */
   readonly openMetrics: boolean
@@ -69,7 +74,7 @@ const NOT_ALLOWED = localReply(405)
 const MISDIRECTED = requestError(421, 'the request is for another node')
 const LOGIN_REQUIRED = requestError(401, 'login required; tokens need admin.auth')
 
-/** Timeout for reading the request head, and separately the body. */
+/** Read timeout, applied separately to the request head and the request body. */
 const REQUEST_TIMEOUT_MS = 10_000
 
 /** Maximum number of characters of a rejected host name to echo in the response. */
@@ -157,7 +162,8 @@ export class AdminServer {
     const wrongPort = wrongPortResponse('admin', url.pathname)
     if (wrongPort !== undefined) return wrongPort
     if (isForOtherNode(request, this.options.nodeId)) return MISDIRECTED
-    // Probes never use `?forward`, so a forwarded request always requires authentication.
+    // Health probes never use `?forward`, so a request with that parameter always requires
+    // authentication.
     const isProbe = !url.searchParams.has('forward') && this.publicPaths.has(url.pathname)
     if (isProbe) return this.serveProbeOrStatus(request, url)
     const { host = '' } = request.headers
@@ -279,7 +285,9 @@ function isRead({ method }: LocalRequest): boolean {
 /** Timeout for the target node's response head, and idle timeout for its body. */
 const FORWARD_TIMEOUT_MS = 15_000
 
-/** Credentials are forwarded because the target node also verifies the token or session. */
+/**
+ * Request headers to forward. The target node needs the credentials to verify the token or session.
+ */
 const FORWARDED_REQUEST_HEADERS = ['authorization', TOKEN_HEADER, 'cookie']
 const FORWARDED_RESPONSE_HEADERS = ['content-type', 'www-authenticate', 'retry-after']
 
@@ -329,7 +337,7 @@ async function forwardToNode(
     if (controller.signal.aborted) return ERROR_REPLIES.timeout
     const failure = explainTlsFailure(error as Error, tls?.hasCertificate ?? false)
     const reason = failure ?? describeError(error)
-    logger.warn('could not forward to the admin port of another node', { address, reason })
+    logger.warn("failed to forward a request to another node's admin port", { address, reason })
     return ERROR_REPLIES.unreachable
   } finally {
     clearTimeout(timer)

@@ -11,9 +11,9 @@ export interface LoadBalancerSettings {
 }
 
 /**
- * Returns a resolver that reads an optional PROXY protocol header from the proxy port's load
- * balancers, which also send one with their health checks. The header is optional because probes
- * and other nodes connect from the same CIDR ranges without one.
+ * Returns a client IP resolver that accepts an optional PROXY protocol header. The load balancers
+ * in front of the proxy port also send this header with their health checks. It is optional because
+ * probes and other nodes connect from the same CIDR ranges without it.
  */
 export function optionalProxyProtocol(
   getSettings: () => LoadBalancerSettings,

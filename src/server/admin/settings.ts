@@ -18,8 +18,8 @@ export const adminSection = section(
     advertiseAddr: address({
       ifEmpty: 'harmless',
       help:
-        'Address that other nodes use to forward status requests ' +
-        'to this node. Inferred if empty.',
+        'Address that other nodes use to forward status requests to this node. Detected ' +
+          'automatically if empty.',
     }),
     tls: serverTlsSection(clientTlsSection('the admin ports of other nodes')),
     auth: authSection,
@@ -30,8 +30,8 @@ export const adminSection = section(
     }),
     openMetrics: flag({
       help:
-        'Whether to serve /metrics without a token and for any host name, like /health and ' +
-        '/ready.',
+        'Whether /metrics is public, like /health and /ready: no token is required and any ' +
+          'Host header is accepted.',
     }),
     rememberGoneMs: duration({
       default: '24h',
@@ -65,9 +65,9 @@ export const adminSection = section(
           default: '10s',
           reload: true,
           help:
-            'How long to ban a client IP that sends more than 100 bad tokens within one ' +
-            'second. A banned client gets no response, and the ban grows up to eightfold if ' +
-            'the flood continues. 0 disables bans.',
+            'How long to ban a client IP that sends more than 100 invalid tokens within one ' +
+              'second. A banned client gets no response. If the flood continues, the ban grows ' +
+              'to at most eight times this duration. 0 disables bans.',
         }),
       },
       { help: 'Limits for clients of the admin port.' },

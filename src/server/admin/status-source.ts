@@ -4,7 +4,10 @@ import type { ProblemReport } from '../problems/problem-list.ts'
 export interface StatusSource {
   /** Returns this node's version, clock and security settings. */
   nodeReport(): NodeReport | Promise<NodeReport>
-  /** Queries a node over its gossip port. Resolves to undefined if the node does not respond. */
+  /**
+   * Fetches a node's view of the cluster over its gossip port. Resolves to undefined if the node
+   * does not respond.
+   */
   fetchNodeView(id: string): Promise<NodeView | undefined>
   /** Returns the number of upstreams connected to this node, by endpoint. */
   upstreamEndpoints(): ReadonlyMap<string, number>
@@ -12,7 +15,10 @@ export interface StatusSource {
   upstreamDetails(): Promise<ReadonlyMap<string, readonly UpstreamDetail[]>>
   readonly cluster: {
     nodes(): readonly object[]
-    /** Returns undefined for an unknown id. The id `local` refers to this node. */
+    /**
+     * Returns a node's status, or undefined if the id is unknown. The id `local` refers to this
+     * node.
+     */
     node(id: string): object | undefined
     gossipNodes(): readonly object[]
     gossipNode(id: string): object | undefined
@@ -30,7 +36,10 @@ export interface NodeReport {
   readonly open_ports: readonly { readonly port: string; readonly text: string }[]
   /** Ports that accept tokens from remote hosts without TLS. Not reported by version 0.2.0. */
   readonly plain_token_ports?: readonly string[] | undefined
-  /** Agent networks that anyone can connect into. Version 0.2.0 has no networks. */
+  /**
+   * Agent networks whose hosts any client can reach without authentication. Not reported by version
+   * 0.2.0.
+   */
   readonly open_networks?: readonly string[] | undefined
   /** Warnings about access rules that allow more than they appear to. Reported since 0.4.0. */
   readonly rule_warnings?: readonly string[] | undefined
@@ -39,8 +48,8 @@ export interface NodeReport {
   /** The length of each HMAC key, along with the setting that configures it. */
   readonly hmac_keys: readonly { readonly auth: string; readonly bytes: number }[]
   /**
-   * Certificates loaded from files. `file` is the path of an entry in `certs`. `problems`, in
-   * contrast, covers all certificates.
+   * Certificates loaded from files. `file` is set for entries of the `tls.certs` setting. Automatic
+   * certificates are not listed here, but their issues appear in `problems`.
    */
   readonly certificates: readonly {
     readonly port: string
@@ -63,7 +72,7 @@ export interface UpstreamDetail {
   /** The session affinity of the upstream's endpoint. */
   readonly affinity: string
   /**
-   * The fraction (0 to 1) of the endpoint's requests on this node that go to this upstream. See
+   * The fraction (0 to 1) of this node's requests for the endpoint that this upstream receives. See
    * balancing/upstream-shares.ts.
    */
   readonly share: number
@@ -115,7 +124,7 @@ export function getStatusPage(status: StatusSource, url: URL): unknown {
   return undefined
 }
 
-/** Returns undefined if the percent-encoding is malformed. */
+/** Percent-decodes a path segment. Returns undefined if the encoding is malformed. */
 function decodeSegment(segment: string): string | undefined {
   try {
     return decodeURIComponent(segment)

@@ -6,7 +6,7 @@ import type { RouteRule } from './settings.ts'
 export interface LabelRoute {
   /** The lowercase header name. */
   readonly header: string
-  /** Empty matches any value. */
+  /** The header value to match. An empty string matches any value. */
   readonly value: string
   readonly labels: ReadonlyMap<string, string>
 }

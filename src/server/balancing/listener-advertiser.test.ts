@@ -65,7 +65,7 @@ test('ListenerAdvertiser: listeners with default settings are not advertised ind
   expect(told).toEqual(new Map())
 })
 
-test('ListenerAdvertiser: advertises all listeners when a local one requests affinity', () => {
+test("ListenerAdvertiser: advertises all of an endpoint's listeners when a local listener requests session affinity", () => {
   const { registry, told } = world()
   registry.add(SHOP, tunnel(A))
   const remove = registry.add(SHOP, tunnel(B, 'mcp'))
@@ -79,7 +79,7 @@ test('ListenerAdvertiser: advertises all listeners when a local one requests aff
   expect(told).toEqual(new Map())
 })
 
-test('ListenerAdvertiser: advertises all listeners when one has a custom weight', () => {
+test("ListenerAdvertiser: advertises all of an endpoint's listeners when any of them has a custom weight", () => {
   const { registry, told } = world()
   registry.add(SHOP, tunnel(A))
   registry.add(SHOP, tunnel(B, 'none', 0))
@@ -101,7 +101,7 @@ test("ListenerAdvertiser: an operator's override takes precedence over the liste
   expect(told.get(KEY_B)).toBe('weight=50')
 })
 
-test('ListenerAdvertiser: advertises all listeners when a remote one requests affinity', () => {
+test("ListenerAdvertiser: advertises all of an endpoint's listeners when a remote listener requests session affinity", () => {
   const { registry, told, table } = world()
   registry.add(SHOP, tunnel(A))
   table.upsertKey('n1', KEY_B, 'weight=100&affinity=mcp', 0)

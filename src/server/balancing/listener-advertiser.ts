@@ -26,7 +26,7 @@ export interface ListenerAdvertiserOptions {
  */
 export class ListenerAdvertiser {
   private readonly options: ListenerAdvertiserOptions
-  /** The traits currently advertised for each endpoint's listeners, by gossip key. */
+  /** The gossip entries currently advertised for each endpoint's listeners, by gossip key. */
   private readonly advertised = new Map<RouteKey, ReadonlyMap<string, string>>()
   /** Weight and priority overrides set by operators, by listener id. */
   private readonly overrides = new Map<string, Partial<ListenerBalancing>>()
@@ -35,7 +35,10 @@ export class ListenerAdvertiser {
     this.options = options
   }
 
-  /** Call when the endpoint's upstreams change, on this node or another. */
+  /**
+   * Updates the advertised listeners of an endpoint. Must be called whenever its local or remote
+   * upstreams change.
+   */
   update(routeKey: RouteKey): void {
     const { registry, membership } = this.options
     const previous = this.advertised.get(routeKey) ?? NO_ENTRIES
@@ -44,7 +47,8 @@ export class ListenerAdvertiser {
     const current = this.shouldAdvertise(routeKey, upstreams)
       ? this.buildGossipEntries(routeKey, upstreams)
       : NO_ENTRIES
-    // Record this first, because the table reports each change by calling `update` again.
+    // Store the new entries before advertising them, because each gossip change makes the cluster
+    // table call `update` again.
     if (current.size > 0) this.advertised.set(routeKey, current)
     else this.advertised.delete(routeKey)
     for (const [key, value] of current)

@@ -18,7 +18,8 @@ export interface SelectorInput {
   readonly isSecure: boolean
   readonly tags: SessionTags
   /**
-   * Matches the listeners that should get the request, provided that at least one of them exists.
+   * Matches the preferred listeners for the request. If no listener matches, any listener may be
+   * used.
    */
   readonly isPreferred: ((target: ListenerTarget) => boolean) | undefined
 }
@@ -32,7 +33,7 @@ const MATCH_ALL = (): boolean => true
 export class ListenerSelector {
   readonly mode: AffinityMode
   readonly keyHash: number | undefined
-  /** See SelectorInput. */
+  /** Matches the preferred listeners for the request, as selected by label routes. */
   readonly isPreferred: (target: ListenerTarget) => boolean
   private readonly input: SelectorInput
   /**
@@ -40,7 +41,10 @@ export class ListenerSelector {
    * listeners.
    */
   pickedId = ''
-  /** The network's listeners that failed to reach this connection's target. */
+  /**
+   * For a network endpoint, the listeners that already failed to reach the requested target and
+   * must not be retried.
+   */
   excludedListenerIds: readonly string[] | undefined
 
   constructor(input: SelectorInput) {
@@ -55,8 +59,8 @@ export class ListenerSelector {
   }
 
   /**
-   * Whether the request must go to its session's listener, because no other service would know the
-   * session.
+   * Whether the request must go to the listener that holds its MCP session. Other instances of the
+   * service would not recognize the session.
    */
   get isBound(): boolean {
     return this.hasSession && this.mode.kind === 'mcp'

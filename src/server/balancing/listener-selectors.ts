@@ -22,7 +22,10 @@ interface BalancedClient {
   readonly isSecure: boolean
 }
 
-/** Creates a ListenerSelector for each request that cannot go to just any upstream. */
+/**
+ * Creates a ListenerSelector for requests that are subject to affinity, label routes, weights or
+ * priorities.
+ */
 export class ListenerSelectors {
   private readonly options: ListenerSelectorsOptions
   /** Caches the parsed affinity mode that each endpoint's listeners request. */

@@ -9,7 +9,7 @@ import {
 
 const TAG = '0123456789abcdef'
 
-test('session headers: an MCP session id is tagged in responses and untagged in requests', () => {
+test('session headers: a listener tag is added to the MCP session ID in responses and removed in requests', () => {
   const headers = ['Accept', '*/*', 'Mcp-Session-Id', 'a.b.c']
   const tagged = withMcpTag(headers, TAG)
   expect(tagged).toEqual(['Accept', '*/*', 'Mcp-Session-Id', `pk1-${TAG}.a.b.c`])
@@ -24,12 +24,12 @@ test('session headers: an untagged MCP session id is forwarded unchanged', () =>
   }
 })
 
-test('session headers: reads the tag from the affinity cookie and ignores other cookies', () => {
+test('session headers: reads the listener tag from the affinity cookie and ignores other cookies', () => {
   const [pair = ''] = formatTagCookie('r', TAG, false).split(';')
   expect(readCookieTag(['Cookie', 'a=1', 'cookie', `b=2; ${pair};c=3`], 'r')).toBe(TAG)
   expect(readCookieTag(['Cookie', `xr=${TAG}; r=x; R=${TAG}; r`], 'r')).toBe('')
 })
 
-test('session headers: the cookie is marked Secure for TLS clients', () => {
+test('session headers: the affinity cookie is marked Secure for TLS clients', () => {
   expect(formatTagCookie('r', TAG, true)).toBe(`r=${TAG}; Path=/; HttpOnly; SameSite=Lax; Secure`)
 })

@@ -4,7 +4,7 @@ import { SESSION_TAG } from './session-tags.ts'
 /** The Model Context Protocol session header, used in both requests and responses. */
 const MCP_SESSION_HEADER = 'mcp-session-id'
 
-/** `pk1-<tag>.<the service's session id>` */
+/** Matches a tagged MCP session id: `pk1-<tag>.<the service's session id>`. */
 const TAGGED_SESSION = /^pk1-([0-9a-f]{16})\.(.*)$/s
 
 /** Returns the tag in the MCP session id, or an empty string if there is none. */

@@ -26,7 +26,7 @@ test('SessionTags: accepts tags derived from a previous secret', () => {
   expect(new SessionTags(['new', 'old']).find(SHOP, listeners(...IDS), tag)?.id).toBe(IDS[0])
 })
 
-test('SessionTags: nodes without a secret also derive identical tags', () => {
+test('SessionTags: nodes derive identical tags even without a cluster secret', () => {
   const tag = new SessionTags([]).getTag(SHOP, IDS[0])
   expect(new SessionTags([]).find(SHOP, listeners(...IDS), tag)?.id).toBe(IDS[0])
 })

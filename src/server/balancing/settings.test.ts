@@ -17,16 +17,20 @@ test('findShadowedRules: warns about a rule whose endpoints all match an earlier
   expect(warnings(['mcp-*', 'shop', 'mcp-a-*', 'mcp-b', 'a-mcp-b'])).toEqual([
     {
       at: 'affinity',
-      text: 'the rule of affinity for mcp-a-* never applies: the one for mcp-* overrides it',
+      text:
+        'the affinity rule for mcp-a-* never applies: ' +
+        'it is shadowed by the earlier rule for mcp-*',
     },
     {
       at: 'affinity',
-      text: 'the rule of affinity for mcp-b never applies: the one for mcp-* overrides it',
+      text:
+        'the affinity rule for mcp-b never applies: ' +
+        'it is shadowed by the earlier rule for mcp-*',
     },
   ])
 })
 
-test('findShadowedRules: also compares the header name and value of routes', () => {
+test("findShadowedRules: takes a route's header name and value into account", () => {
   const apart = [route('shop', 'x-canary', 'a'), route('shop', 'x-canary', 'b'), route('*', 'x-b')]
   expect(warnings([], apart)).toEqual([])
   const covered = [route('*', 'X-Canary'), route('shop', 'x-canary', 'b')]
@@ -39,5 +43,5 @@ test('rejects a route whose labels do not fit in a gossip value', () => {
       routes: [{ endpoint: 'shop', match: { header: 'x-canary' }, labels: [`version=${value}`] }],
     })
   expect(withLabel('x'.repeat(64))).not.toThrow()
-  expect(withLabel('東'.repeat(30))).toThrow('too long to pass between nodes')
+  expect(withLabel('東'.repeat(30))).toThrow('too long to gossip between nodes')
 })

@@ -15,15 +15,16 @@ const affinityRuleSection = section({
     required: true,
     allowed: AFFINITY_MODES,
     help:
-      'client: requests from the same client IP go to the same listener. header:<name>: ' +
-      'requests with the same header value do. cookie:<name>: requests from the same browser ' +
-      'do, using a cookie that Piko sets. mcp: requests in the same Model Context Protocol ' +
-      'session do. none: no affinity, even if the listeners request it.',
-    check: (mode) => (parseAffinityMode(mode) === undefined ? 'mode is unknown' : undefined),
+      'Affinity mode. client: requests from the same client IP go to the same listener. ' +
+        'header:<name>: requests with the same header value go to the same listener. ' +
+        'cookie:<name>: Piko sets a cookie that keeps each browser on one listener. mcp: each ' +
+        'Model Context Protocol session stays on one listener. none: no affinity, even if the ' +
+        'listeners request it.',
+    check: (mode) => (parseAffinityMode(mode) === undefined ? 'mode is not a valid affinity mode' : undefined),
   }),
 })
 
-/** `proxy.affinity` */
+/** The `proxy.affinity` setting. */
 export const affinitySetting = items(affinityRuleSection, {
   ifEmpty: 'harmless',
   help:
@@ -36,7 +37,7 @@ export const affinitySetting = items(affinityRuleSection, {
 
 export type AffinityRule = ConfigOf<typeof affinitySetting>[number]
 
-/** The header name must be a token (RFC 9110 §5.6.2). */
+/** One rule in `proxy.routes`. Its header name must be a valid token (RFC 9110 §5.6.2). */
 
 const routeRuleSection = section(
   {
@@ -67,12 +68,12 @@ const routeRuleSection = section(
     *check({ labels }) {
       if (labelsFitInGossip(new Map(labels))) return
       const cause = 'labels are too long to gossip between nodes; use fewer or shorter ones'
-      yield { at: 'labels', text: `${cause}, about 200 ASCII characters in total` }
+      yield { at: 'labels', text: `${cause} (at most about 200 ASCII characters in total)` }
     },
   },
 )
 
-/** `proxy.routes` */
+/** The `proxy.routes` setting. */
 export const routesSetting = items(routeRuleSection, {
   ifEmpty: 'harmless',
   help:
@@ -120,6 +121,6 @@ function formatShadowedWarning(
   endpoint: string,
   winner: { endpoint: string },
 ): string {
-  const reason = `the one for ${winner.endpoint} overrides it`
+  const reason = `it is shadowed by the earlier rule for ${winner.endpoint}`
   return `the ${setting} rule for ${endpoint} never applies: ${reason}`
 }

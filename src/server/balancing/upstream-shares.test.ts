@@ -53,20 +53,20 @@ test('computeUpstreamShares: weights and priorities apply across the cluster', (
   expect(shares(['a'], standby)).toEqual(['none', [0]])
 })
 
-test('computeUpstreamShares: header affinity spreads requests over all nodes', () => {
+test('computeUpstreamShares: with header affinity, requests are spread over all nodes', () => {
   const all = { here: { a: 'weight=100' }, n1: { b: 'weight=100' } }
   const affinity = [{ endpoint: '*', mode: 'header:x-user' }]
   expect(shares(['a'], all, { affinity })).toEqual(['header:x-user', [0.5]])
 })
 
-test('computeUpstreamShares: a canary gets none of the requests that match no route', () => {
+test('computeUpstreamShares: a canary listener gets none of the requests that match no label route', () => {
   const all = { here: { a: 'weight=100&label.version=canary', b: 'weight=100' } }
   const match = { header: 'x-canary', value: '' }
   const routes = [{ endpoint: '*', match, labels: [['version', 'canary']] as const }]
   expect(shares(['a', 'b'], all, { routes })).toEqual(['none', [0, 1]])
 })
 
-test('computeUpstreamShares: two tunnels of one listener split its share', () => {
+test("computeUpstreamShares: a listener's traffic share is split between its two tunnels", () => {
   const all = { here: { a: 'weight=50', b: 'weight=50' } }
   expect(shares(['a', 'a', 'b'], all)).toEqual(['none', [0.25, 0.25, 0.5]])
 })

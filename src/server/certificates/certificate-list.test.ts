@@ -30,7 +30,8 @@ test.each([
   ['6 days', 6 * DAY_MS, 80_640_000],
   ['a minute', 60_000, 9_333],
 ])(
-  'CertificateList: a certificate valid for %s is reported only shortly before it expires',
+  'CertificateList: a certificate valid for %s is reported as a problem only shortly before ' +
+    'it expires',
   (_, lifetimeMs, ms) => {
     const at = (leftMs) =>
       codesOf(new CertificateList(() => [{ port: 'admin', validity: lasting(lifetimeMs, leftMs) }]))
@@ -42,7 +43,7 @@ test.each([
   },
 )
 
-test('CertificateList: a pending order suppresses the problem only for a grace period', () => {
+test('CertificateList: a pending ACME order suppresses the certificate problem only for a grace period', () => {
   const certificates = [
     automatic('returned.test', lasting(90 * DAY_MS, DAY_MS), { isOrderPending: true }),
     automatic('new.test', undefined, { isOrderPending: true }),

@@ -12,8 +12,8 @@ const WARNING_DAYS = [14, 7, 1] as const
 const REFERENCE_LIFETIME_MS = 90 * DAY_MS
 
 /**
- * How long a pending order suppresses warnings for a name. Capped at a twelfth of the certificate's
- * lifetime.
+ * How long expiry warnings for a domain are suppressed while a new certificate is being ordered.
+ * Capped at a twelfth of the certificate's lifetime.
  */
 const ORDER_GRACE_MS = 300_000
 
@@ -21,17 +21,17 @@ export type SecuredPort = 'proxy' | 'upstream' | 'admin'
 
 /** A certificate's validity period, as Unix times in ms. */
 export interface Validity {
-  /** Undefined if it is no longer known because the certificate has expired. */
+  /** The start of the validity period. May be unknown for an expired certificate. */
   readonly startsMs?: number | undefined
   readonly expiresMs: number
   /** Whether the certificate was revoked. `expiresMs` is then the time of revocation. */
   readonly isRevoked?: boolean
 }
 
-/** A certificate that clients need. Unused certificates are not listed. */
+/** A certificate that is in use. Unused certificates are not listed. */
 export interface ListedCertificate {
   readonly port: SecuredPort
-  /** The file path, for an entry in `certs`. */
+  /** The certificate's file path, if it is configured in `tls.certs`. */
   readonly file?: string | undefined
   /**
    * Set for an automatically issued certificate, which all nodes share. Undefined for a certificate
@@ -43,8 +43,8 @@ export interface ListedCertificate {
     readonly name: string
     readonly tenantId: string
     /**
-     * Whether the name is in the configuration. Configured names are reported before endpoint
-     * names.
+     * Whether the domain is listed in the configuration, as opposed to derived from an endpoint.
+     * Configured domains are reported first.
      */
     readonly isConfigured: boolean
     /** Whether an order is in progress and has not failed so far. */
@@ -92,7 +92,9 @@ export class CertificateList {
     })
   }
 
-  /** Returns configured certificates first, then orders by urgency. */
+  /**
+   * Returns the certificates that need attention: configured ones first, then sorted by urgency.
+   */
   issues(): readonly CertificateIssue[] {
     return this.current().troubles
   }
@@ -129,9 +131,11 @@ export class CertificateList {
   }
 
   /**
-   * Finds certificates that are missing, expiring or expired. A reconnecting endpoint or a starting
-   * node may bring a nearly expired certificate that is replaced seconds later, so a name is not
-   * reported during the grace period of its first order.
+   * Finds certificates that are missing, expiring or expired.
+   *
+   * When an endpoint reconnects or a node starts, a stored certificate may be nearly expired but is
+   * renewed within seconds. To avoid false alarms, a domain is not reported during the grace period
+   * of its first order.
    */
   private findIssues(all: readonly ListedCertificate[], nowMs: number): CertificateIssue[] {
     const previousDeadlines = this.graceDeadlines
@@ -161,8 +165,8 @@ export class CertificateList {
 }
 
 /**
- * Returns the lowest of WARNING_DAYS that the certificate has reached, or undefined if it has
- * reached none.
+ * Returns the most urgent warning threshold (in days) that the certificate has crossed, or
+ * undefined if it has crossed none.
  */
 export function getWarningThreshold(validity: Validity, nowMs: number): number | undefined {
   return WARNING_DAYS.findLast((days) => daysLeft(validity, nowMs) <= days)
@@ -185,7 +189,7 @@ function scaledDayMs(validity: Validity): number {
   return DAY_MS * Math.min(1, lifetimeMs(validity) / REFERENCE_LIFETIME_MS)
 }
 
-/** Returns Infinity if the lifetime is unknown. */
+/** Returns the certificate's total validity period, or Infinity if it is unknown. */
 function lifetimeMs(validity: Validity | undefined): number {
   if (validity?.startsMs === undefined) return Infinity
   return Math.max(1, validity.expiresMs - validity.startsMs)

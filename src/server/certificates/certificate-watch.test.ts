@@ -48,14 +48,14 @@ test('CertificateWatch: warns once each at two weeks, one week and one day befor
   expect(heard.length).toBe(4)
 })
 
-test('CertificateWatch: every node reports its files, but only one reports an automatic certificate', () => {
+test('CertificateWatch: every node reports its own certificate files, but only one node reports an ACME certificate', () => {
   const certificates = [{ port: 'admin', validity: endingIn(3) }, failing('a.test', 4)]
   const first = watch('n1', certificates)
   expect(first).toMatchObject([{ subject: 'admin' }, { subject: 'a.test', tenantId: 'x' }])
   expect(watch('n2', certificates, first)).toMatchObject([{ subject: 'admin' }])
 })
 
-test('CertificateWatch: limits the names reported per hour and reports configured names first', () => {
+test('CertificateWatch: limits the hostnames reported per hour and reports configured hostnames first', () => {
   const many = Array.from({ length: 45 }, (_, i) => failing(`${i}.test`, 2))
   const heard = watch('n1', [...many, failing('own.test', 5, true)])
   vi.advanceTimersByTime(5_000)

@@ -11,12 +11,15 @@ const CHECK_INTERVAL_MS = 1_000
 const HOUR_MS = 3_600_000
 
 /**
- * The hourly limit on events for automatic certificates, so that they do not push other events out
- * of the log. The rest wait for the next hour.
+ * The maximum number of expiry events per hour for automatic certificates. Further events are
+ * deferred to the next hour, so that they do not flood the event log.
  */
 export const NAMES_PER_HOUR_MAX = 20
 
-/** Large enough to remember each event for as long as it could recur, which is months. */
+/**
+ * The capacity of the event deduplication set. An event must be remembered for as long as it could
+ * recur, which is months.
+ */
 const REPORTED_MAX = 50_000
 
 /** Emits events for certificates that expire soon, so that a failed renewal is noticed. */

@@ -106,7 +106,7 @@ test.each(['TLSv1.2', 'TLSv1.3'] as const)(
   },
 )
 
-test('CertificateStore: a handshake waits for a provider that was added after startup', async () => {
+test('CertificateStore: a TLS handshake waits for a certificate provider that was added after startup', async () => {
   const providers = []
   const port = await listen(portWith({ ...authority.issue(), clientCas: '' }, [], providers))
   const issued = readCertificate(authority.issue({ names: ['DNS:a.org'] }))

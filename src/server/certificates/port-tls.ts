@@ -36,8 +36,8 @@ interface PortCertificate {
   readonly port: SecuredPort
   readonly tls: ServerTls
   /**
-   * The file path, for an entry in `certs`. Those certificates are served only for matching host
-   * names.
+   * The certificate's file path, if it is configured in `tls.certs`. Such a certificate is served
+   * only to clients whose SNI matches it.
    */
   readonly file?: string
 }
@@ -71,12 +71,12 @@ export interface UncertifiedHost {
 }
 
 /**
- * A feature that provides certificates for ports with `tls.acme`. The interface requires it to list
- * them as well, so that their expiry is always reported (certificate-list.ts).
+ * A feature that provides certificates for ports with `tls.acme`. A provider must also list its
+ * certificates, so that their expiry is monitored (certificate-list.ts).
  */
 export interface CertificateProvider {
   readonly certificateFor: CertificateSource
-  /** Called only in the primary process. */
+  /** Lists the provider's certificates. Called only in the primary process. */
   listCertificates(): readonly ListedCertificate[]
   findUncertifiedHosts(listener: CertifiedListener): readonly UncertifiedHost[]
 }
@@ -100,7 +100,7 @@ export interface PortTlsOptions {
  * metrics.
  */
 export class PortTls {
-  /** Set by a feature. Every TLS port answers these challenges. */
+  /** The pending ACME challenges, set by the ACME feature. Every TLS port answers them. */
   challenges: Challenges | undefined
   private readonly ports = new Map<SecuredPort, ServerTls>()
   private certificates: PortCertificate[] = []
@@ -160,11 +160,12 @@ export class PortTls {
     )
   }
 
-  /** Lists all certificates that clients need, for the CertificateList. */
+  /** Lists all certificates in use, both from files and from providers. */
   listCertificates(): ListedCertificate[] {
     const files = this.files().map((location) => {
       const remedy =
-        `renew or remove the files in ${location.port}.tls; ` + 'nodes load new files immediately'
+        `renew or remove the certificate files in ${location.port}.tls; nodes reload changed ` +
+          'files immediately'
       return Object.assign(location, { remedy })
     })
     return [...files, ...this.providers.flatMap((provider) => provider.listCertificates())]
@@ -191,8 +192,8 @@ export class PortTls {
   }
 
   /**
-   * Loads the certificates from reloaded settings for the ports that worker processes serve, since
-   * this process reports their expiry. Throws a TlsError if a file is unusable.
+   * Loads the proxy and upstream certificates after a config reload. Worker processes serve those
+   * ports, but this process monitors certificate expiry. Throws a TlsError if a file is unusable.
    */
   replace(config: PortTlsSettings): void {
     this.loadPorts(config, ['proxy', 'upstream'])
@@ -209,7 +210,7 @@ export class PortTls {
         }
       } catch (error) {
         const logFields = { ...toLogFields(certificate), reason: describeError(error) }
-        this.logger.error('certificate not renewed; the one before stays in use', logFields)
+        this.logger.error('failed to reload certificate; keeping the previous one', logFields)
       }
     }
   }
@@ -279,8 +280,8 @@ export class CertificateStore {
   }
 
   /**
-   * Among files, an exact name takes precedence over a wildcard. An expired file is the last
-   * resort.
+   * Selects the certificate for an SNI name. Among files, an exact name takes precedence over a
+   * wildcard. An expired certificate file is used only if nothing else matches.
    */
   readonly certificateFor: CertificateSource = async (name) => {
     const wildcard = name.replace(/^[^.]+/, '*')

@@ -8,13 +8,16 @@ import type { ConnectionValues } from './database-url.ts'
 /** The connect timeout and the default statement timeout. */
 const TIMEOUT_MS = 5_000
 
-/** `pg` gives this error no code, so only its message identifies it. */
+/**
+ * The error message from `pg` when the server has no TLS. The error has no code, so it is matched
+ * by message.
+ */
 const NO_TLS_MESSAGE = 'The server does not support SSL connections'
 
 /**
- * Opens a connection that satisfies every connection parameter, or rejects. `pg` is given resolved
- * values and never the URL, because it interprets some parameters differently from libpq and drops
- * others. `onClient` receives each client before it connects and is responsible for closing it.
+ * Opens a PostgreSQL connection, and rejects if any connection parameter cannot be honoured. `pg`
+ * receives parsed values instead of the URL, because it interprets some parameters differently from
+ * libpq and ignores others. `onClient` receives each client before it connects and must close it.
  */
 export async function connect(
   values: ConnectionValues,
@@ -33,7 +36,7 @@ export async function connect(
     const lacksTls = errorCode(error) === undefined && toError(error).message === NO_TLS_MESSAGE
     if (!lacksTls) throw error
     if (sslmode === 'prefer' || sslmode === 'allow') return dial(false)
-    const remedy = 'enable TLS on the database server: state_url or PGSSLMODE requires it'
+    const remedy = 'enable TLS on the database server, because state_url or PGSSLMODE requires it'
     throw new DatabaseError('no-tls', NO_TLS_MESSAGE, remedy)
   })
 }
@@ -160,16 +163,16 @@ async function checkSession(client: Client, values: ConnectionValues): Promise<v
   const normalize = (names: string) => names.replaceAll(/[\\"'\s]/g, '').toLowerCase()
   if (path !== undefined && normalize(path) !== normalize(session.path)) {
     const remedy =
-      'remove search_path from options to keep using the existing tables; behind a ' +
-      'connection pooler, select a schema with ALTER ROLE … SET search_path'
+      'remove search_path from the "options" parameter to keep using the existing tables; ' +
+        'behind a connection pooler, select a schema with ALTER ROLE … SET search_path'
     throw new DatabaseError('unmet', 'a pooler drops the search_path of options', remedy)
   }
   if (schema !== undefined && schema !== session.schema) {
     const text = `the parameter schema says public, and the default schema is ${session.schema}`
-    throw new DatabaseError('unmet', text, 'remove the parameter to keep your tables')
+    throw new DatabaseError('unmet', text, 'remove the "schema" parameter from state_url to keep using the existing tables')
   }
 }
 
 function createRequirementError(text: string): DatabaseError {
-  return new DatabaseError('unmet', text, 'correct state_url, or the settings of the server')
+  return new DatabaseError('unmet', text, "check state_url and the database server's configuration")
 }

@@ -2,8 +2,8 @@ import { CodedError, describeError, errorCode } from '../../std/errors.ts'
 import type { Fault } from '../problems/problem-list.ts'
 
 /**
- * How long the database must keep failing before a problem is raised, and keep working before it
- * clears.
+ * The debounce period for database health. The problem is raised after failing for this long, and
+ * cleared after succeeding for this long.
  */
 const DEBOUNCE_MS = 5_000
 
@@ -21,8 +21,9 @@ const POOLER_HINT = 'if a dump or restore ran through a connection pooler, resta
 
 /** Suggested fixes, matched by SQLSTATE code or class, or by TLS error code. */
 const REMEDIES: readonly (readonly [code: RegExp, remedy: string])[] = [
-  [/^25006$/, 'point state_url at the primary, or turn default_transaction_read_only off'],
-  [/^42501$/, 'grant the user SELECT, INSERT, UPDATE and DELETE on the piko_* tables, or CREATE'],
+  [/^25006$/, 'point state_url at the primary, or turn off default_transaction_read_only'],
+  [/^42501$/, 'grant the database user SELECT, INSERT, UPDATE and DELETE on the piko_* tables, or ' +
+    'CREATE if they do not exist yet'],
   [/^53100$/, 'free up disk space on the database server'],
   [/^53300$/, 'raise max_connections, or close other connections to the database'],
   [/^28...$/, "correct the user and password in state_url, or the server's pg_hba.conf"],
@@ -32,8 +33,8 @@ const REMEDIES: readonly (readonly [code: RegExp, remedy: string])[] = [
     `create the schema named in search_path and grant USAGE and CREATE on it; ${POOLER_HINT}`,
   ],
   [/^4[02]P01$/, `wait for the running restore to finish; ${POOLER_HINT}`],
-  [/^08P01$/, 'remove the parameter that the pooler does not support from state_url'],
-  [/^55P03$/, 'wait for the session that holds a lock on the piko_* tables, or terminate it'],
+  [/^08P01$/, 'edit state_url to remove the parameter that the connection pooler does not support'],
+  [/^55P03$/, 'wait for the session that is locking the piko_* tables to finish, or terminate that session'],
   [/^XX00.$/, 'repair the database, or restore a backup'],
   [/CERT|TLS|SSL|SIGNATURE/, "correct sslrootcert in state_url, or the server's certificate"],
 ]
@@ -41,7 +42,7 @@ const REMEDIES: readonly (readonly [code: RegExp, remedy: string])[] = [
 export function findRemedy(error: unknown): string {
   if (error instanceof DatabaseError && error.remedy !== undefined) return error.remedy
   const match = REMEDIES.find(([code]) => code.test(errorCode(error) ?? ''))
-  return match?.[1] ?? 'check that the database is running and reachable from the node at state_url'
+  return match?.[1] ?? 'check that the database in state_url is running and reachable from this node'
 }
 
 export function toDatabaseFault(error: unknown, location: string): Fault {

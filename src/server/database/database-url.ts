@@ -32,7 +32,10 @@ export type ConnectionValues = Partial<Record<ParameterName, string>>
  * and warnings never quote a value, because any part of a mistyped URL may be the password.
  */
 export class DatabaseUrl {
-  /** The effective parameters. `sslmode` reflects other parameters that make it stricter. */
+  /**
+   * The effective connection parameters. `sslmode` may be stricter than in the URL if other
+   * parameters require it.
+   */
   readonly values: ConnectionValues = {}
   /** Validation errors that make the URL unusable. */
   readonly errors: string[] = []
@@ -40,7 +43,10 @@ export class DatabaseUrl {
   readonly warnings: string[] = []
   /** The host, port and database name, which are safe to log. */
   readonly location: string = ''
-  /** Labels for the parameters whose value came from an environment variable. */
+  /**
+   * Maps each parameter that was read from an environment variable to the name used for it in error
+   * messages.
+   */
   private readonly variables = new Map<ParameterName, string>()
 
   constructor(url: string, env: NodeJS.ProcessEnv = process.env) {
@@ -69,7 +75,8 @@ export class DatabaseUrl {
     for (const [index, pair] of query.split('&').entries()) {
       if (pair === '') continue
       const [name = '', value = ''] = pair.split(/=(.*)/s).map((part) => unescape(part))
-      // An apparent parameter name may be the rest of a password that has an unencoded ? or &.
+      // Do not print an unknown parameter name that could be part of a password with an unencoded ?
+      // or &.
       const isSecret = query.includes('@') || seen.has('password') || seen.has('sslpassword')
       const isSafeToShow = isParameterName(name) || (!isSecret && /^[\w.-]{1,64}$/.test(name))
       const label = isSafeToShow ? `the parameter ${name}` : `parameter number ${index + 1}`

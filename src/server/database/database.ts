@@ -10,9 +10,9 @@ import { claimTables, computeFingerprint } from './table-owner.ts'
 import { NO_OWNER, migrateTables } from './table-schema.ts'
 
 /**
- * The SQLSTATE codes for a deadlock and a serialization failure. The latter occurs if the default
- * isolation level is stricter than read committed. In both cases the statement was rolled back and
- * is safe to retry.
+ * The retryable SQLSTATE codes: deadlock and serialization failure. In both cases the statement was
+ * rolled back. Serialization failures occur if the default isolation level is stricter than read
+ * committed.
  */
 const CONFLICT_CODES: ReadonlySet<string | undefined> = new Set(['40P01', '40001'])
 const ATTEMPTS_MAX = 50
@@ -20,10 +20,14 @@ const ATTEMPTS_MAX = 50
 const DISK_FULL = '53100'
 
 /**
- * A health check that exercises everything a write needs without changing any data. The statements
- * that match no rows check the user's privileges, and the `piko_head` update forces a real commit.
- * That commit needs no new page, so a series larger than `work_mem` spills 70 kB to a temporary
- * file to test for free disk space. See `LOCKS_IN_ORDER` for the table order.
+ * A health check that verifies that the database is writable, without changing any data:
+ *
+ * - The statements that match no rows check the user's privileges.
+ * - The `piko_head` update forces a real commit.
+ * - `generate_series` exceeds `work_mem` and spills 70 kB to a temporary file. This checks for free
+ *   disk space, which the commit alone does not need.
+ *
+ * See `LOCKS_IN_ORDER` for the table order.
  */
 const WRITE_PROBE = `
   SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
@@ -44,8 +48,8 @@ const WRITE_PROBE = `
   UPDATE piko_head SET revision = revision;`
 
 /**
- * Inserts a 64 kB row and rolls it back. Needed because a table quota does not apply to temporary
- * files.
+ * Checks for free table space by inserting a 64 kB row and rolling it back. WRITE_PROBE cannot
+ * detect an exhausted table quota, which does not apply to temporary files.
  */
 const DISK_SPACE_PROBE = `
   DO $$ BEGIN
@@ -80,7 +84,7 @@ export class Database {
   private client: Client | undefined
   /** The error from the last statement, or undefined if it succeeded. */
   private lastError: Error | undefined
-  /** Schema issues that the node could not repair. Probes do not retry the repair. */
+  /** Schema issues that the node could not repair. Health checks do not retry the repair. */
   private schemaIssues: readonly string[] = []
   private loggedIssues = ''
   /** Whether a write failed with a disk-full error and no probe has succeeded since. */
@@ -106,8 +110,9 @@ export class Database {
   }
 
   /**
-   * Like `query`, but fails fast if the last statement failed, until a `query` call succeeds. This
-   * keeps requests and shutdown from waiting on a database that is known to be down.
+   * Like `query`, but acts as a circuit breaker: after a failed statement it fails fast until a
+   * `query` call succeeds. Requests and shutdown therefore do not wait for a database that is known
+   * to be down.
    */
   async queryIfUp<Row extends object>(
     text: string,
@@ -129,8 +134,8 @@ export class Database {
   }
 
   /**
-   * Validates the tables and rejects if they are not writable. A failed write check does not make
-   * `queryIfUp` fail fast.
+   * Runs a health check: validates the tables and rejects if they are not writable. A failed write
+   * check does not trip the circuit breaker in `queryIfUp`.
    */
   async probe(): Promise<void> {
     return this.queue.run(async () => {
@@ -163,7 +168,7 @@ export class Database {
 
   private async open(): Promise<Client> {
     const { values, errors } = new DatabaseUrl(this.url.reveal())
-    if (errors.length > 0) throw new DatabaseError('url', errors.join('; '), 'correct state_url')
+    if (errors.length > 0) throw new DatabaseError('url', errors.join('; '), 'fix the URL in state_url')
     const client = await connect(values, (newClient) => this.setClient(newClient))
     await this.ensureTablesOn(client, [])
     return client
@@ -184,7 +189,8 @@ export class Database {
     if (!this.schemaIssues.includes(NO_OWNER)) await claimTables(client, this.fingerprints)
     const reason = this.schemaIssues.join('; ')
     if (reason !== '' && reason !== this.loggedIssues) {
-      const remedy = 'start one node as the owner of the tables, connected to a writable database'
+      const remedy = 'start one node with a database user that owns the tables, connected to a writable ' +
+        'primary'
       this.logger?.warn('the tables are not migrated', { database: this.location, reason, remedy })
     }
     this.loggedIssues = reason

@@ -22,11 +22,11 @@ export const stateFields = {
     secret({
       ifEmpty: 'harmless',
       followsFile: true,
-      allowed: 'a URL, as in postgres://piko:password@db.internal/piko?sslmode=verify-full',
+      allowed: 'a URL, such as postgres://piko:password@db.internal/piko?sslmode=verify-full',
       check: (url) => (url.isSet ? new DatabaseUrl(url.reveal()).errors[0] : undefined),
       help:
-        'URL of a PostgreSQL database that stores the same state for all nodes, which then ' +
-        'need no state_dir. Traffic keeps flowing while the database is down.',
+        'URL of a PostgreSQL database that stores the state for all nodes, as an alternative ' +
+          'to state_dir. Nodes keep serving traffic while the database is down.',
     }),
   ),
 }

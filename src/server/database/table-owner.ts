@@ -33,8 +33,8 @@ export async function claimTables(
     throw new DatabaseError(
       'other-cluster',
       'its tables belong to a cluster with another cluster.secret',
-      'give this cluster its own database or schema. If it owns the tables, add the previous ' +
-        'secret to cluster.previous_secrets, or take them over with: ' +
+      'give this cluster its own database or schema. If the tables do belong to this ' +
+        'cluster, add the previous secret to cluster.previous_secrets, or take ownership with: ' +
         `TRUNCATE piko_cluster; INSERT INTO piko_cluster VALUES ('${current}')`,
     )
   }

@@ -40,10 +40,12 @@ const PUBLIC_GRANTS = `
     AND (grantee = 0 OR rolname IN ('anon', 'authenticated', 'service_role'))`
 
 /**
- * The first CTE of any statement that uses several tables, to fix the lock order. A restore that
- * drops the tables locks `piko_records`, then `piko_head`, then `piko_format`. A node that locked
- * them in another order could deadlock with the restore, and PostgreSQL might abort the restore.
- * Referencing a table is enough to lock it, and no rows are read.
+ * A CTE that fixes the table lock order, to avoid deadlocks. It must come first in any statement
+ * that uses several tables.
+ *
+ * A restore that drops the tables locks `piko_records`, then `piko_head`, then `piko_format`. A
+ * node that locked them in another order could deadlock with the restore, and PostgreSQL might
+ * abort the restore. Referencing a table is enough to lock it, so no rows are read.
  */
 export const LOCKS_IN_ORDER = 'locks AS (SELECT FROM piko_records, piko_head)'
 
@@ -53,7 +55,9 @@ const MAX_REVISION = '(SELECT coalesce(max(revision), 0) FROM piko_records)'
 export const HEAD_IS_VALID = `(
   SELECT count(*) = 1 AND min(revision) >= ${MAX_REVISION} FROM piko_head)`
 
-/** Creates any missing tables with the 0.3.0 schema. The invariants below add their keys. */
+/**
+ * Creates any missing tables with the 0.3.0 schema. INVARIANTS adds the primary keys and indexes.
+ */
 const CREATE_TABLES = `
   CREATE TABLE IF NOT EXISTS piko_format (format integer NOT NULL);
   CREATE TABLE IF NOT EXISTS piko_head (revision bigint NOT NULL, since_ms bigint);
@@ -85,20 +89,23 @@ const deduplicate = (table: string, order: string): string => `
     ) ranked WHERE place > 1);`
 
 interface Invariant {
-  /** The issue reported to the operator if the node cannot establish the invariant. */
+  /** The message logged if the invariant is violated and the node cannot repair it. */
   readonly issue: string
   /** A SQL condition that is true if the invariant holds. */
   readonly condition: string
-  /** PL/pgSQL that establishes the invariant. The result must stay compatible with 0.3.0 nodes. */
+  /**
+   * PL/pgSQL that repairs a violation of the invariant. The resulting schema must stay compatible
+   * with 0.3.0 nodes.
+   */
   readonly repair: string
 }
 
 export const NO_OWNER = 'the tables do not record which cluster owns them'
 
-/** The schema invariants, in the order in which a node establishes them. */
+/** The schema invariants, in the order in which they are checked and repaired. */
 const INVARIANTS: readonly Invariant[] = [
   {
-    issue: 'piko_format does not have exactly one row',
+    issue: 'the piko_format table must have exactly one row',
     condition: '(SELECT count(*) = 1 FROM piko_format)',
     repair: `DELETE FROM piko_format; INSERT INTO piko_format VALUES (${FORMAT});`,
   },
@@ -130,7 +137,8 @@ const INVARIANTS: readonly Invariant[] = [
       ALTER TABLE piko_usage ADD PRIMARY KEY (id);`,
   },
   {
-    issue: 'piko_head does not have exactly one row, or is behind piko_records',
+    issue: 'the piko_head table must have exactly one row, and its revision must not be behind ' +
+      'piko_records',
     condition: HEAD_IS_VALID,
     repair: `
       LOCK piko_head IN EXCLUSIVE MODE;
@@ -180,9 +188,9 @@ const INVARIANTS: readonly Invariant[] = [
 ]
 
 /**
- * The migration runs as one message and one transaction, so a crash leaves nothing half done and a
- * frozen node holds no locks. If several nodes start together, the others wait for the advisory
- * lock and then find nothing to do.
+ * The schema migration. It is sent as a single query and runs in one transaction, so a crash cannot
+ * leave it half applied and a hung node cannot hold locks. If several nodes start together, an
+ * advisory lock serializes them and only the first changes anything.
  */
 const MIGRATION = `
   SET TRANSACTION ISOLATION LEVEL READ COMMITTED;

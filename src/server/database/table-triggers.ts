@@ -1,6 +1,6 @@
 /**
- * Detects a restore: every `pg_dump` script starts by clearing the search path, which a node never
- * does.
+ * A SQL condition that is true during a restore. Every `pg_dump` script starts by clearing the
+ * search path, which a node never does.
  */
 const IN_RESTORE = `current_setting('search_path') = ''`
 

@@ -18,8 +18,8 @@ export interface ParameterRule {
 const TLS_VERSIONS = ['TLSv1', 'TLSv1.1', 'TLSv1.2', 'TLSv1.3']
 const NO_KERBEROS = 'Piko has no Kerberos'
 const UNSUPPORTED_AUTH_REASON = 'Piko logs in with a password or a certificate'
-const MILLISECONDS = { pattern: /^\d+$/, ignored: 'the value is not a number of milliseconds' }
-const FIXED_TIMEOUT_REASON = 'Piko polls the database with a fixed 5 s timeout'
+const MILLISECONDS = { pattern: /^\d+$/, ignored: 'the value must be an integer number of milliseconds' }
+const FIXED_TIMEOUT_REASON = 'Piko polls the database and uses a fixed 5 s timeout'
 
 /**
  * All libpq parameters, plus a few from other drivers. A parameter that affects security or the
@@ -98,7 +98,7 @@ export const PARAMETERS = {
   keepalives_interval: { ignored: FIXED_TIMEOUT_REASON },
   keepalives_count: { ignored: FIXED_TIMEOUT_REASON },
   tcp_user_timeout: { ignored: FIXED_TIMEOUT_REASON },
-  client_encoding: { variable: 'PGCLIENTENCODING', values: ['UTF8'], ignored: 'Piko uses UTF8' },
+  client_encoding: { variable: 'PGCLIENTENCODING', values: ['UTF8'], ignored: 'Piko always uses the UTF8 client encoding' },
   sslcompression: {
     variable: 'PGSSLCOMPRESSION',
     values: ['0'],
@@ -107,21 +107,21 @@ export const PARAMETERS = {
   load_balance_hosts: {
     variable: 'PGLOADBALANCEHOSTS',
     values: ['disable'],
-    ignored: 'Piko connects to one host',
+    ignored: 'Piko supports only a single database host',
   },
   max_protocol_version: {
     variable: 'PGMAXPROTOCOLVERSION',
     values: ['3.0'],
-    ignored: 'Piko uses protocol version 3.0',
+    ignored: 'Piko always uses PostgreSQL protocol version 3.0',
   },
   servicefile: {
     variable: 'PGSERVICEFILE',
     ignored: 'Piko does not read connection service files',
   },
   sysconfdir: { variable: 'PGSYSCONFDIR', ignored: 'Piko does not read connection service files' },
-  datestyle: { variable: 'PGDATESTYLE', ignored: 'Piko stores times as numbers' },
-  timezone: { variable: 'PGTZ', ignored: 'Piko stores times as numbers' },
-  geqo: { variable: 'PGGEQO', ignored: "Piko's queries are too simple to need it" },
+  datestyle: { variable: 'PGDATESTYLE', ignored: 'Piko stores timestamps as integers' },
+  timezone: { variable: 'PGTZ', ignored: 'Piko stores timestamps as integers' },
+  geqo: { variable: 'PGGEQO', ignored: "Piko's queries do not use the genetic query optimizer" },
 } as const satisfies Readonly<Record<string, ParameterRule>>
 
 export type ParameterName = keyof typeof PARAMETERS
@@ -130,7 +130,10 @@ export function isParameterName(name: string): name is ParameterName {
   return Object.hasOwn(PARAMETERS, name)
 }
 
-/** Patterns that catch sensitive parameters of other drivers, and misspelled ones. */
+/**
+ * Matches unknown parameters that may affect security, such as those of other drivers or
+ * misspellings.
+ */
 const SECURITY_PATTERN = /ssl|tls|cert|crypt|auth|gss|krb|channel|pass|user|role/i
 const LOCATION_PATTERN = /session|schema|path|option|host|port$|sock(et)?$|^db|database/i
 

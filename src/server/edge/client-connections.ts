@@ -61,8 +61,8 @@ export class ClientConnections implements Ticking {
   }: ClientConnectionsOptions) {
     this.memory = memory
     this.settings = settings
-    // Spread the timeouts over event-loop iterations: thousands of heads can time out together, and
-    // their clients reconnect immediately.
+    // Spread the handling of header timeouts over several event-loop iterations. Thousands of
+    // connections can time out at once, and their clients reconnect immediately.
     const timedOutHeads = new PacedQueue((connection: Http1Connection) => {
       if (connection.isReadingHead)
         connection.replyAndClose(handler.headTimedOut(connection.socket))
@@ -113,12 +113,15 @@ export class ClientConnections implements Ticking {
     return this.http1.isBusy(socket)
   }
 
-  /** Asks clients to move to other connections, while still serving requests. */
+  /**
+   * Starts draining: sends GOAWAY to HTTP/2 clients so that they reconnect, and keeps serving
+   * requests.
+   */
   leave(): void {
     this.http2.leave()
   }
 
-  /** Undoes `leave` for new connections. */
+  /** Cancels draining: new HTTP/2 connections no longer receive a GOAWAY. */
   stay(): void {
     this.http2.stay()
   }
@@ -128,7 +131,7 @@ export class ClientConnections implements Ticking {
     return this.http1.remove(socket)
   }
 
-  /** Closes each connection after its last response. */
+  /** Closes each connection once its in-flight requests have completed. */
   drain(closeSilent: () => void): void {
     this.http2.drain()
     this.http1.drain(closeSilent)

@@ -29,15 +29,15 @@ test('HalfClosedClients: uses an empty write to detect a connection reset', () =
 test.each([
   ['is still sending', { readableEnded: false }],
   ['is being written to', { writableLength: 1 }],
-  ['is gone', { writable: false }],
-])('HalfClosedClients: a client that %s is left alone', (_name, differences) => {
+  ['has disconnected', { writable: false }],
+])('HalfClosedClients: does not close a client that %s', (_name, differences) => {
   const { clients, events } = halfClosed(differences)
   clients.tick(0)
   clients.tick(TIMEOUT_MS)
   expect(events).toEqual([])
 })
 
-test('HalfClosedClients: closes a connection when nothing is written to it for the timeout', () => {
+test('HalfClosedClients: closes a half-closed connection if no response data is written before the timeout', () => {
   const { clients, events } = halfClosed()
   clients.tick(5)
   clients.tick(5 + TIMEOUT_MS - 1)

@@ -28,7 +28,7 @@ import { isIpAddress } from '../../std/host-port.ts'
 export interface EdgeRequest {
   readonly protocol: ClientProtocol
   readonly method: string
-  /** Origin-form, or `*` for OPTIONS. */
+  /** The request target in origin-form, or `*` for OPTIONS. */
   readonly target: string
   readonly host: string
   /**
@@ -73,8 +73,8 @@ export interface EdgeSettings {
 export const LOOP_HEADER = ['CDN-Loop', 'piko'] as const
 
 /**
- * A service may copy its request headers into calls to other endpoints, so a few passes do not
- * indicate a loop.
+ * The number of passes through Piko at which a request is treated as a forwarding loop. A few
+ * passes are normal, because a service may copy request headers into its calls to other endpoints.
  */
 const PASSES_MAX = 10
 

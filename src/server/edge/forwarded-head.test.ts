@@ -44,7 +44,7 @@ test('buildForwardedHead: removes hop-by-hop and Piko headers, case-insensitivel
   expect(head).not.toMatch(/x-piko|keep-alive/i)
 })
 
-test('buildForwardedHead: Connection can remove ordinary headers but not those used for routing', () => {
+test('buildForwardedHead: the Connection header can remove ordinary headers but not routing headers', () => {
   const headers = ['Connection', 'x-own, x-piko-endpoint, content-length, x-forwarded-for']
   const named = [
     'X-Own',
@@ -67,13 +67,13 @@ test('buildForwardedHead: Connection can remove ordinary headers but not those u
   expect(head).toContain('X-Forwarded-For: 1.1.1.1, 9.9.9.9')
 })
 
-test('buildForwardedHead: keeps X-Forwarded headers from a trusted proxy and replaces all others', () => {
+test('buildForwardedHead: keeps X-Forwarded headers from a trusted proxy and replaces those from untrusted clients', () => {
   const said = requestWith(['X-Forwarded-Host', 'shop', 'X-Forwarded-Proto', 'https'])
   expect(buildForwardedHead(said, PROXY, undefined)).toMatch(/Host: shop[^]*Proto: https/)
   expect(buildForwardedHead(said, CLIENT, undefined)).toMatch(/Host: a\.b[^]*Proto: http\r/)
 })
 
-test('buildForwardedHead: applies the policy to X-Forwarded-For from untrusted clients', () => {
+test('buildForwardedHead: applies the configured policy to X-Forwarded-For from untrusted clients', () => {
   const said = requestWith([
     'X-Forwarded-For',
     '1.1.1.1',
@@ -123,7 +123,7 @@ test('buildForwardedHead: forwards only the endpoint header that routing used', 
   expect(head.match(/x-pi[ck]o-.*/gi)).toEqual(['X-Pico-Endpoint: a'])
 })
 
-test('buildForwardedHead: sets its own headers for an upgrade and for a chunked body', () => {
+test('buildForwardedHead: regenerates the hop-by-hop headers for an upgrade and for a chunked body', () => {
   const headers = ['Connection', 'Upgrade', 'Upgrade', 'chat', 'Transfer-Encoding', 'chunked']
   expect(lines(buildForwardedHead(requestWith(headers), CLIENT, 'chat')).slice(-2)).toEqual([
     'Connection: Upgrade',

@@ -10,7 +10,7 @@ import { getHeaderKind } from './identity-headers.ts'
  */
 export type ForwardedPolicy = 'replace' | 'append' | 'trust'
 
-/** What the connection reveals about a request's client. */
+/** Information about a client that comes from its connection, not from its request. */
 export interface ClientInfo {
   readonly address: string
   readonly scheme: 'http' | 'https'
@@ -74,7 +74,7 @@ function lacksLength({ method, headers }: EdgeRequest): boolean {
 interface ReceivedHeaders {
   /** Headers that are forwarded unchanged. */
   readonly headers: RawHeaders
-  /** Empty if there is none, or if the policy drops it. */
+  /** The client's X-Forwarded-For value. Empty if the header is absent or not trusted. */
   forwardedFor: string
   forwardedHost: string | undefined
   forwardedProto: string | undefined
@@ -113,8 +113,8 @@ function classifyHeader(
       received.hasAuthorization = true
       break
     case 'endpoint':
-      // Forward only the header that routing used (readEdgeRequest). A duplicate could have a
-      // different value.
+      // Forward only the first endpoint header, which is the one used for routing. A duplicate
+      // could name a different endpoint.
       if (received.hasEndpoint || value === '') return
       received.hasEndpoint = true
       break

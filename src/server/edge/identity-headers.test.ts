@@ -8,7 +8,7 @@ test('getHeaderKind: recognizes client identity headers case-insensitively', () 
   }
 })
 
-test('getHeaderKind: a name that some servers treat as an identity header is a look-alike', () => {
+test('getHeaderKind: a header name that some servers normalize to a client identity header is classified as a look-alike', () => {
   for (const sign of "_.!#$%&'*+^`|~") {
     for (const name of ['x-forwarded-for', 'x-real-ip', 'cf-connecting-ip', 'x-forwarded-port']) {
       expect(getHeaderKind(name.replaceAll('-', sign))).toBe('look-alike')
@@ -19,7 +19,7 @@ test('getHeaderKind: a name that some servers treat as an identity header is a l
   }
 })
 
-test('getHeaderKind: names that are merely similar to an identity header are ordinary', () => {
+test('getHeaderKind: a header name that only resembles a client identity header is classified as ordinary', () => {
   for (const name of [
     'x-real-ipx',
     'xx-real-ip',

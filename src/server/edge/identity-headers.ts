@@ -99,12 +99,18 @@ export function getHeaderKind(name: string): HeaderKind {
   return first === LOWER_X || first === UPPER_X ? getPrefixKind(name) : 'ordinary'
 }
 
-/** Whether some servers treat `name` as `lowerName`. */
+/**
+ * Whether `name` equals `lowerName`, ignoring case and treating any punctuation as `-`, as some
+ * servers do.
+ */
 export function isSpellingOf(name: string, lowerName: string): boolean {
   return name.length === lowerName.length && matchPrefix(name, lowerName) !== 'none'
 }
 
-/** Whether some servers treat `name` as starting with `lowerPrefix`. */
+/**
+ * Whether `name` starts with `lowerPrefix`, ignoring case and treating any punctuation as `-`, as
+ * some servers do.
+ */
 export function startsWithSpellingOf(name: string, lowerPrefix: string): boolean {
   return matchPrefix(name, lowerPrefix) !== 'none'
 }

@@ -60,14 +60,14 @@ test('SlowBodies: a changed limit also applies to in-flight bodies', () => {
   expect(exceeded).toEqual(['read_timeout'])
 })
 
-test('SlowBodies: time under upstream backpressure does not count', () => {
+test('SlowBodies: time spent under upstream backpressure does not count toward the body timeout', () => {
   const { body, exceeded, run } = watched({ idleMs: 10_000, minRate: 100 })
   body.awaitsClient = false
   run(300)
   expect(exceeded).toEqual([])
 })
 
-test('SlowBodies: aborts nothing without limits, and stops tracking finished requests', () => {
+test('SlowBodies: aborts no request if no limits are set, and stops tracking finished requests', () => {
   const unlimited = watched({ idleMs: 0, minRate: 0 })
   unlimited.run(3_600)
   expect(unlimited.exceeded).toEqual([])

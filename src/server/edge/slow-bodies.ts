@@ -13,7 +13,7 @@ export interface IncomingBody {
 export type SlowBodyLimit = 'read_timeout' | 'min_body_rate'
 
 export interface BodyRateLimits {
-  /** The maximum pause within a body. 0 disables the limit. */
+  /** The idle timeout while reading a request body. 0 disables it. */
   readonly idleMs: number
   /** The minimum rate in bytes per second, averaged over RATE_WINDOW_MS. 0 disables the limit. */
   readonly minRate: number
@@ -30,12 +30,13 @@ export interface SlowBodiesOptions extends BodyRateLimits {
   readonly onExceeded: (limit: SlowBodyLimit) => void
 }
 
-/** Long enough to tolerate clients that pause or briefly lose connectivity. */
+/**
+ * The window over which the upload rate is averaged. It is long enough to tolerate clients that
+ * pause or briefly lose connectivity.
+ */
 const RATE_WINDOW_MS = 30_000
 
-/**
- * A body's size and the time when data last arrived, and the same at the start of the rate window.
- */
+/** Tracks an upload's progress, both overall and since the start of the current rate window. */
 interface BodyProgress {
   bytes: number
   lastDataAtMs: number

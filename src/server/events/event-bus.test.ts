@@ -14,7 +14,7 @@ test('EventBus: delivers each event to the current subscribers', () => {
   expect(event).toMatchObject({ nodeId: 'n1', subject: 'jti-1', tenantId: '', data: { by: 'ops' } })
 })
 
-test('EventBus: generates a unique id for an event unless one is provided', () => {
+test('EventBus: generates a unique event ID unless the caller provides an ID', () => {
   const bus = new EventBus('n1')
   const ids = [1, 2].map(() => bus.emit({ type: 'limit.exceeded', subject: 'flood' }).id)
   expect(new Set(ids).size).toBe(2)
@@ -23,7 +23,7 @@ test('EventBus: generates a unique id for an event unless one is provided', () =
   expect(deriveEventId('a', 'b')).not.toBe(deriveEventId('ab'))
 })
 
-test('EventBus: serials increase within a millisecond and after the clock is set back', () => {
+test('EventBus: event sequence numbers keep increasing within a millisecond and after the clock is set back', () => {
   const times = [0, 7, 7, 3, 8]
   const bus = new EventBus('n1', { ...SYSTEM_TIMERS, dateMs: () => times.shift() as number })
   const serials = [1, 2, 3, 4].map(() => bus.emit({ type: 'node.left', subject: 'n2' }).serial)

@@ -19,7 +19,10 @@ export function deriveEventId(...parts: readonly string[]): string {
 export class EventBus {
   readonly nodeId: string
   private readonly handlers = new Set<EventHandler>()
-  /** Keeps event ids distinct from those of earlier processes with the same node id. */
+  /**
+   * Process start time. It is hashed into event ids to keep them unique across restarts with the
+   * same node id.
+   */
   private readonly startedMs: number
   private readonly timers: Timers
   private count = 0

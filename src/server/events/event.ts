@@ -10,41 +10,42 @@ export const EVENT_TYPES = {
     'A node stopped responding to its peers, because of a crash or a network partition.',
   'node.returned':
     'An unreachable node is responding again, or a drained node is accepting tunnels again.',
-  'node.draining': 'A node was asked to stop and is moving its agents to other nodes.',
+  'node.draining': 'A node is draining, and its agents are reconnecting to other nodes.',
   'node.uninformed': "A node started serving before it had synced the cluster's records.",
   'node.left': 'A node shut down gracefully.',
   'problem.raised': "A node has a problem that needs an operator's attention.",
   'problem.cleared': 'A problem on a node was resolved.',
   'endpoint.online': 'An endpoint has a connected agent and is serving requests.',
-  'endpoint.offline': 'An endpoint has had no agent on any node for `events.settle`.',
+  'endpoint.offline': 'An endpoint has had no connected agent on any node for the duration set in `events.settle`.',
   'tunnel.connected': 'An agent or SDK program opened a tunnel to a node.',
   'tunnel.disconnected': 'An agent or SDK program lost or closed its tunnel to a node.',
   'agent.enrolled': 'An agent enrolled with a join key. It may still be pending approval.',
   'agent.reenrolled':
     'A re-imaged device took over the name of an enrolled agent, using a new key pair.',
-  'agent.waiting': 'A re-imaged or forgotten agent is now pending approval.',
+  'agent.waiting': 'An agent that was re-imaged, or whose enrollment record was lost, is now pending approval.',
   'agent.duplicated': 'The identity of an enrolled agent is in use on several machines.',
   'port.opened': 'An operator opened a TCP port for an endpoint.',
   'port.closed':
-    "An endpoint's TCP port was closed: by an operator, on expiry, or along with its tenant.",
+    "An endpoint's TCP port was closed because an operator closed it, it expired, or its " +
+      'tenant was removed.',
   'certificate.expiring':
     'The certificate for a port or host name expires within 14 days, 7 days or 1 day.',
   'certificate.issued': 'An automatic certificate was issued or renewed for a host name.',
   'certificate.failed': 'An order for an automatic certificate failed and will be retried.',
   'config.reloaded': 'A node reloaded its configuration.',
   'config.rejected': 'A node rejected an invalid configuration and kept the previous one.',
-  'limit.exceeded': 'A node rejected or closed something because a limit was exceeded.',
+  'limit.exceeded': 'A node rejected a request or closed a connection because a limit was exceeded.',
   'token.revoked': 'A token was revoked.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type EventType = keyof typeof EVENT_TYPES
 
-/** Event details beyond the subject. Serialized as JSON. */
+/** Additional details of an event. Serialized as JSON. */
 export type EventData = Readonly<Record<string, unknown>>
 
 /** A state change that operators can be notified of. */
 export interface PikoEvent {
-  /** Identifies the change, so that receivers can deduplicate events. */
+  /** Unique id of the state change. Receivers use it to deduplicate events. */
   readonly id: string
   readonly type: EventType
   /** When the event occurred (Unix time in ms). */
@@ -56,7 +57,7 @@ export interface PikoEvent {
   readonly subject: string
   /** Empty if the event does not belong to a tenant. */
   readonly tenantId: string
-  /** The node that reported the event. */
+  /** The node that emitted the event. */
   readonly nodeId: string
   /** Per-node sequence number, roughly `timeMs` × 1000. Not set by version 0.2.0. */
   readonly serial?: number | undefined
@@ -69,7 +70,10 @@ export interface NewEvent {
   readonly subject: string
   readonly tenantId?: string
   readonly data?: EventData
-  /** Set if several nodes may report the same event, so that they all use the same id. */
+  /**
+   * An explicit event id. Set it if several nodes may emit the same event, so that receivers can
+   * deduplicate it.
+   */
   readonly id?: string
 }
 

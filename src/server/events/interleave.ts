@@ -1,8 +1,8 @@
 import { getSerial, type PikoEvent } from './event.ts'
 
 /**
- * Merges the events a node received with the events it missed, by timestamp. Each list keeps its
- * internal order, which is causal even when node clocks are skewed.
+ * Merges the events that a node received with the events that it missed, by timestamp. The order
+ * within each list is preserved, because that order is causal even when clocks are skewed.
  */
 export function interleave<Item>(
   received: readonly Item[],
@@ -21,8 +21,8 @@ export function interleave<Item>(
 }
 
 /**
- * Sorts each node's events by serial, within the positions that the node's events already occupy.
- * This never compares the clocks of different nodes.
+ * Sorts each node's events by sequence number, keeping them in the list positions that this node's
+ * events already occupy. The clocks of different nodes are never compared.
  */
 export function sortPerNode<Item>(
   items: readonly Item[],

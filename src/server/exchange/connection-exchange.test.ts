@@ -104,7 +104,7 @@ test('TCP: connects the client once an upstream accepts the stream', async () =>
   expect(client.keepAliveMs).toBeGreaterThan(0)
 })
 
-test('TCP: waits for the confirmation if the upstream supports it', () => {
+test('TCP: waits for the upstream to confirm its connection to the service, if it supports confirmation', () => {
   const { upstream, events } = asked({}, fakeUpstream({ confirms: true }))
   upstream.stream.opened()
   expect(events).toEqual([])
@@ -112,7 +112,7 @@ test('TCP: waits for the confirmation if the upstream supports it', () => {
   expect(events).toEqual(['accept ', 'connected'])
 })
 
-test('TCP: data from the service also connects the client and is delivered first', () => {
+test('TCP: data from the service counts as connection confirmation and is delivered to the client first', () => {
   const { upstream, events, transport, exchange } = asked({}, fakeUpstream({ confirms: true }))
   upstream.stream.send('220 ready')
   expect(events).toEqual(['accept ', 'connected'])
@@ -162,7 +162,7 @@ test('TCP: an upstream without half-close support closes both directions', () =>
   expect(transport.closeCode).toBe(1_000)
 })
 
-test('TCP: a lost stream resets the client', () => {
+test('TCP: a failed tunnel stream resets the client connection', () => {
   const { upstream, transport } = asked()
   upstream.stream.opened()
   upstream.stream.fail('reset')
@@ -232,7 +232,7 @@ test('TCP: shutdown aborts the client, but the service still gets the data alrea
   expect(transport.closeCode).toBe(4_001)
 })
 
-test('TCP: a rejected connection stays rejected even if the upstream then confirms', async () => {
+test('TCP: a rejected connection stays rejected even if the upstream later confirms the connection', async () => {
   const { client, exchange, upstream } = asked({}, fakeUpstream({ confirms: true }))
   exchange.reply({ status: 400, error: 'malformed', kind: 'request' })
   upstream.stream.confirmed()

@@ -34,11 +34,18 @@ interface PendingWebSocket {
 }
 
 export interface ConnectionExchangeOptions {
-  /** The bytes that followed the request, or the TLS ClientHello. */
+  /**
+   * The bytes already read from the client: data that followed the upgrade request, or the TLS
+   * ClientHello.
+   */
   readonly earlyData: Buffer
-  /** If omitted, the socket carries the service's protocol directly. */
+  /**
+   * Set if the client tunnels TCP over a WebSocket. If omitted, the socket carries raw TCP or TLS.
+   */
   readonly webSocket?: PendingWebSocket
-  /** `counters` and `connections` both track the connection while it is spliced. */
+  /**
+   * The connection is registered with both `counters` and `connections` while it is being proxied.
+   */
   readonly counters: Pick<ConnectionCounters, 'opened' | 'closed'>
   readonly connections: Pick<AbandonedConnections<TrackedConnection>, 'add' | 'remove'>
 }
@@ -73,7 +80,7 @@ export class ConnectionExchange
   /** The client's side of the splice, if it is a WebSocket rather than a raw socket. */
   private client: WebSocketStream | undefined
   private splice: Splice | undefined
-  /** Handles data from the stream once it is spliced. */
+  /** Receives data from the tunnel stream once the connection is established. */
   private fromTunnel: StreamHandler | undefined
   status = 0
   readonly responseHeaders = []

@@ -81,7 +81,7 @@ const GET = 'GET / HTTP/1.1\r\nHost: e\r\n\r\n'
 const POST = 'POST / HTTP/1.1\r\nHost: e\r\nContent-Length: 10\r\n\r\n'
 const CHUNKED = 'POST / HTTP/1.1\r\nHost: e\r\nTransfer-Encoding: chunked\r\n\r\n'
 
-describe('response', () => {
+describe('response forwarding', () => {
   test('HttpExchange: forwards the response to the client and completes the exchange', async () => {
     const { port, client, upstream, send } = await exchanged(GET)
     expect(upstream.stream.written).toBe(HEAD)
@@ -193,7 +193,7 @@ describe('informational responses', () => {
 })
 
 describe('truncated responses', () => {
-  test('HttpExchange: a truncated response never ends cleanly', async () => {
+  test('HttpExchange: a truncated response is never presented to the client as complete', async () => {
     const framings = ['Content-Length: 10\r\n', 'Transfer-Encoding: chunked\r\n']
     for (const framing of framings) {
       const { client, upstream, send, port } = await exchanged(GET)
@@ -272,7 +272,7 @@ describe('timeouts', () => {
     expect(upstream.stream.calls).toEqual(['reset'])
   })
 
-  test('HttpExchange: the timeout runs until the response head is complete', async () => {
+  test('HttpExchange: the response timeout runs until the response head is complete', async () => {
     const { client, send } = await exchanged(GET)
     await send('HTTP/1.1 200 OK\r\nA: ')
     vi.advanceTimersByTime(TIMEOUT_MS + 200)
@@ -280,7 +280,7 @@ describe('timeouts', () => {
     expect(client.sent).toContain('HTTP/1.1 504')
   })
 
-  test('HttpExchange: the timeout no longer applies once the response has started', async () => {
+  test('HttpExchange: the response timeout no longer applies once the response has started', async () => {
     const { client, send } = await exchanged(GET)
     await send(`${OK}Content-Length: 4\r\n\r\nbo`)
     vi.advanceTimersByTime(10 * TIMEOUT_MS)
@@ -306,7 +306,7 @@ describe('timeouts', () => {
     expect(client.sent).toBe('')
   })
 
-  test('HttpExchange: a body under upstream backpressure never counts as too slow', async () => {
+  test('HttpExchange: a request body slowed by upstream backpressure does not trigger the slow-body timeout', async () => {
     const { client, upstream, slowBodies, exceeded } = await exchanged(POST)
     upstream.stream.hasRoom = false
     client.receive('01')
@@ -360,8 +360,8 @@ test("HttpExchange: withholds flow control credit until a slow client's socket a
   expect(upstream.stream.consumedBytes).toBe(head.length + 100_000)
 })
 
-describe('upload', () => {
-  test("HttpExchange: uploads the body with the client's framing", async () => {
+describe('request body forwarding', () => {
+  test("HttpExchange: forwards the request body with the client's framing", async () => {
     const length = await exchanged(`${POST}01234`)
     length.client.receive('56789')
     await settled()
@@ -419,7 +419,7 @@ describe('upload', () => {
     expect(port.outcomes).toMatchObject([{ status: 200, attempts: 2, requestBytes: 10 }])
   })
 
-  test('HttpExchange: does not read the body while no upstream has the request', async () => {
+  test('HttpExchange: does not read the request body until an upstream is selected', async () => {
     const [first, second] = [fakeUpstream(), fakeUpstream()]
     const { client, port } = await exchanged(`${POST}0123`, first, undefined)
     first.stream.fail('refused')
@@ -431,7 +431,7 @@ describe('upload', () => {
     expect(second.stream.written).toBe(`${HEAD}0123456789`)
   })
 
-  test('HttpExchange: does not retry a body that is too large to buffer', async () => {
+  test('HttpExchange: does not retry a request whose body is too large to buffer', async () => {
     const [first, second] = [fakeUpstream(), fakeUpstream()]
     const head = POST.replace('10\r\n', '100000\r\n')
     const { client, port } = await exchanged(head, first, second)

@@ -23,7 +23,9 @@ export interface HttpExchangeOptions {
   readonly headBytesMax: number
   readonly slowBodies: SlowBodies
   readonly budget: Pick<BufferBudget, 'keep'>
-  /** Called when the buffer budget evicts a complete response that this client has not read. */
+  /**
+   * Called when a complete response is dropped to free buffer memory before the client has read it.
+   */
   readonly evicted: (client: string) => void
 }
 
@@ -51,8 +53,8 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
   /** Response bytes for which flow control credit has not been returned to the upstream yet. */
   private uncreditedBytes = 0
   /**
-   * Releases the budget reservation. Set while the tail of a complete response is buffered for the
-   * client.
+   * Releases the memory reserved in the buffer budget. Set only while the end of a complete
+   * response is still buffered for the client.
    */
   private releaseBufferedTail: (() => void) | undefined
 
@@ -249,8 +251,8 @@ export class HttpExchange implements ClientExchange, ClientResponseHandler, Inco
   }
 
   /**
-   * Charges the unsent response bytes to the buffer budget, because the stream is about to close
-   * and stop accounting for them.
+   * Accounts the unsent response bytes against the node's buffer budget. The stream has accounted
+   * for them so far, but it is about to close.
    */
   private reserveBufferedTail(): void {
     const { uncreditedBytes: heldBytes, attempts, options } = this

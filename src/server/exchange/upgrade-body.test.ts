@@ -7,7 +7,7 @@ import { UpgradeBody } from './upgrade-body.ts'
 const HEAD = 'POST / HTTP/1.1\r\nHost: e\r\nConnection: upgrade\r\nUpgrade: x\r\n'
 
 test.each([
-  ['at once', (action: () => void) => action()],
+  ['immediately', (action: () => void) => action()],
   ['later', queueMicrotask],
 ])(
   'UpgradeBody: an oversized body that has fully arrived can be read again (%s)',

@@ -7,12 +7,15 @@ import type { EdgeRequest } from '../edge/edge-request.ts'
 import { filterTrailers } from './forwarded-trailers.ts'
 import type { Http1Request } from '../../net/edge/http1-request.ts'
 
-/** An upgrade request with a larger body is handled as an ordinary request. */
+/**
+ * The maximum body size of an upgrade request. A request with a larger body is proxied without the
+ * upgrade.
+ */
 const BODY_BYTES_MAX = 64 * 1024
 
 export interface UpgradeBodyOptions {
   readonly framing: EdgeRequest['body']
-  /** The maximum pause within the body. 0 disables the timeout. */
+  /** The idle timeout while reading the body. 0 disables it. */
   readonly timeoutMs: number
   /** Called with the complete body, framed as declared in the head. */
   readonly onBody: (body: Uint8Array) => void

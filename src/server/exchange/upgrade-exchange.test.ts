@@ -103,7 +103,7 @@ test('UpgradeExchange: forwards data unchanged in both directions after a 101', 
   expect(port.outcomes).toMatchObject([{ reason: undefined }])
 })
 
-test('UpgradeExchange: shutdown closes the connection of a client that has disconnected', async () => {
+test('UpgradeExchange: node shutdown closes an upgraded connection whose client has already disconnected', async () => {
   const { client, upstream, connections, send } = asked()
   await send(SWITCH)
   expect([client.keepAliveMs, connections.size]).toEqual([15_000, 1])
@@ -143,7 +143,7 @@ test('UpgradeExchange: buffers client data until the 101', async () => {
   expect(upstream.stream.written).toBe(`${HEAD}abc`)
 })
 
-test('UpgradeExchange: pauses a client that sends too much before the 101', async () => {
+test('UpgradeExchange: pauses a client that sends too much data before the 101', async () => {
   const { client, send, upstream } = asked()
   client.receive('x'.repeat(65 * 1024))
   await settled()
@@ -203,7 +203,7 @@ test('UpgradeExchange: closes after the response if keep-alive is not allowed', 
   }
 })
 
-test('UpgradeExchange: a close-delimited body also closes the client connection', async () => {
+test('UpgradeExchange: closes the client connection after a close-delimited response body', async () => {
   const { client, upstream, send } = asked()
   await send('HTTP/1.1 200 OK\r\n\r\nhello')
   expect(client.sent).toContain('Connection: close')
@@ -259,7 +259,7 @@ test('UpgradeExchange: returns 502 for a non-HTTP or incomplete response', async
   expect(early.client.sent).toContain('HTTP/1.1 502')
 })
 
-test('UpgradeExchange: a truncated response never ends cleanly', async () => {
+test('UpgradeExchange: a truncated response is never presented to the client as complete', async () => {
   const { port, client, upstream, send } = asked()
   await send('HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nhi')
   upstream.stream.sendEnd()

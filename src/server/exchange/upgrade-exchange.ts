@@ -224,7 +224,7 @@ export class UpgradeExchange implements ClientExchange, InFlight, TrackedConnect
 
   private finishResponse(trailers: RawHeaders): void {
     const { state, attempts, socket } = this
-    assert(state.kind === 'responding', 'a response ends after its head')
+    assert(state.kind === 'responding', 'the response head must be sent before the response ends')
     attempts.done()
     attempts.stream?.end()
     if (state.isChunked) socket.write(encodeLastChunk(trailers))

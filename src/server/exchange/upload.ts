@@ -22,7 +22,7 @@ export class Upload implements BodyHandler {
   private readonly onData: (bytes: Uint8Array) => void
   /** The number of body bytes received so far. */
   byteCount = 0
-  /** Set when the body is complete. */
+  /** The request trailers. Undefined until the body is complete. */
   private trailers: RawHeaders | undefined
   /**
    * Everything written so far, for a retry. Undefined once it exceeds the limit or is no longer
@@ -31,8 +31,8 @@ export class Upload implements BodyHandler {
   private replayBuffer: Uint8Array[] | undefined = []
   private replayBytes = 0
   /**
-   * True between two attempts. The end of a paused body may still arrive, and must be buffered even
-   * beyond the limit.
+   * True while waiting for a retry. The rest of the body may still arrive although reading is
+   * paused, and is then buffered even beyond the replay limit.
    */
   private isRewound = false
 
@@ -55,7 +55,7 @@ export class Upload implements BodyHandler {
   }
 
   /**
-   * Prepares for a retry after the stream is lost, pausing the body until `redirect`. Returns false
+   * Prepares for a retry after the stream is lost, pausing the body until `replayTo`. Returns false
    * if the body can no longer be replayed.
    */
   rewind(): boolean {
@@ -70,7 +70,7 @@ export class Upload implements BodyHandler {
    * the body ends.
    */
   redirect(stream: Stream, framing: UploadFraming): void {
-    assert(this.replayBuffer !== undefined, 'the replay buffer holds everything written so far')
+    assert(this.replayBuffer !== undefined, 'cannot retry an upload whose replay buffer was dropped')
     this.isRewound = false
     this.stream = stream
     this.framing = framing

@@ -15,8 +15,8 @@ export class WaitingSocket {
   private earlyBytes: number
 
   /**
-   * `earlyData` followed the request. `allowsHalfClose` is for raw TCP clients, which may already
-   * have sent everything.
+   * `earlyData` holds the bytes that arrived right after the request. Set `allowsHalfClose` for raw
+   * TCP clients, which may send all their data and a FIN before the upstream connects.
    */
   constructor(socket: Socket, earlyData: Buffer, allowsHalfClose = false) {
     this.socket = socket
@@ -37,7 +37,7 @@ export class WaitingSocket {
     return Buffer.concat(this.earlyData.splice(0))
   }
 
-  /** Whether no byte arrived after the request. */
+  /** Whether the client has sent nothing since its upgrade request. */
   get isQuiet(): boolean {
     return this.earlyBytes === 0
   }

@@ -10,6 +10,6 @@ test("getExclusiveHook: returns the provider's hook and ignores features that la
 
 test('getExclusiveHook: throws if two features provide the same hook', () => {
   expect(() => getExclusiveHook([{ guardFor }, { guardFor }], 'guardFor')).toThrow(
-    'provides guardFor',
+    'may provide the hook guardFor',
   )
 })

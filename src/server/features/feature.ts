@@ -97,13 +97,13 @@ export interface PrimaryServices {
   /** Undefined if `state_url` is not set. */
   readonly database: Database | undefined
   /**
-   * Whether the node is cut off from peers that are still alive, so that its routing table is
-   * wrong.
+   * Whether a network partition separates this node from live peers. If so, its routing table is
+   * unreliable.
    */
   readonly isIsolated: () => boolean
   /** Whether the node is serving traffic without having synced the cluster's records. */
   readonly isUnsynced: () => boolean
-  /** Whether the node suspects that the cluster has nodes which it has not discovered yet. */
+  /** Whether the cluster may contain nodes that this node has not discovered yet. */
   readonly mayMissNodes: () => boolean
   /** The node's tunnels, across all workers. */
   readonly tunnels: NodeTunnels
@@ -116,7 +116,7 @@ export interface PrimaryServices {
   /** Hooks that one feature provides to other features. Available once all features are built. */
   readonly features: Pick<FeatureParts, 'endpointLabels'>
   portAccess(): readonly PortAccess[]
-  /** Drains the node without stopping it. Returns a function that undoes the drain. */
+  /** Drains the node without stopping it. Returns a function that cancels the drain. */
   drain(): () => void
 }
 
@@ -135,15 +135,15 @@ interface ExclusiveHooks {
 }
 
 /**
- * Returns the named hook from the one feature that provides it. A second provider fails startup,
- * since one of the two would be silently ignored.
+ * Returns the named hook from the only feature that provides it. Startup fails if two features
+ * provide the same hook, because one of them would be silently ignored.
  */
 export function getExclusiveHook<Name extends keyof ExclusiveHooks>(
   features: readonly ExclusiveHooks[],
   name: Name,
 ): ExclusiveHooks[Name] | undefined {
   const providers = features.filter((feature) => feature[name] !== undefined)
-  assert(providers.length <= 1, `at most one feature provides ${name}`)
+  assert(providers.length <= 1, `at most one feature may provide the hook ${name}`)
   return providers[0]?.[name]
 }
 
@@ -151,20 +151,20 @@ export function getExclusiveHook<Name extends keyof ExclusiveHooks>(
 export interface FeatureParts extends ExclusiveHooks {
   /** Handlers for RPCs from other nodes. */
   readonly handlers?: readonly CallHandler[]
-  /** Kinds of replicated records that the feature reads on demand. */
+  /** The replicated record kinds that the feature reads on demand. */
   readonly recordKinds?: readonly RecordKind<object>[]
-  /** Change handlers for the kinds of replicated records that the feature watches. */
+  /** Change handlers for the replicated record kinds that the feature watches. */
   readonly recordHandlers?: readonly RecordHandler[]
   /** Returns the filter to apply to an endpoint's requests and listeners. */
   readonly filterFor?: FilterProvider
   /** An authentication method that access rules can refer to. */
   readonly accessMethod?: AccessMethod | undefined
   /**
-   * A host that the node serves itself. It is checked for every request on the proxy port, so a
-   * disabled feature should leave it undefined.
+   * Handles requests for a host that the node serves itself instead of proxying. The proxy port
+   * consults this handler on every request, so a disabled feature should leave it undefined.
    */
   readonly ownHost?: InternalHostHandler | undefined
-  /** Is notified of each completed request. */
+  /** An observer that is notified of each completed request. */
   readonly watcher?: RequestWatcher
   /** Provides certificates for ports with `tls.acme`, in addition to those loaded from files. */
   readonly certificates?: CertificateProvider
@@ -173,8 +173,9 @@ export interface FeatureParts extends ExclusiveHooks {
   /** Called before any port is opened. An error aborts startup. Primary process only. */
   load?(): Promise<void>
   /**
-   * Called after the node has joined the cluster, to fetch the state that peers hold for it. The
-   * node waits up to 5 s for this before it becomes ready. Must not reject. Primary process only.
+   * Called after the node has joined the cluster, to restore the feature's state from peers. The
+   * node waits up to 5 s for this hook before it becomes ready. Must not reject. Primary process
+   * only.
    */
   restore?(): Promise<void>
   /**
@@ -184,19 +185,19 @@ export interface FeatureParts extends ExclusiveHooks {
   start?(): Promise<void>
   reload?(config: ServerConfig): void
   /**
-   * Called when shutdown begins. The node keeps serving RPCs at least until the promise resolves.
-   * Must not reject. Primary process only.
+   * Called when graceful shutdown begins. The node keeps serving RPCs at least until the promise
+   * resolves. Must not reject. Primary process only.
    */
   leave?(): void | Promise<void>
   /**
    * Called during shutdown, after the last request has finished and while RPCs to peers still work.
    */
   flush?(): Promise<void>
-  /** Primary process only. */
+  /** Releases the feature's resources at shutdown. Primary process only. */
   close?(): void
 }
 
-/** A feature, in the form in which it is registered in node/features.ts. */
+/** A feature, as registered in node/features.ts. */
 export interface Feature {
   readonly operations: readonly DescribedOperation[]
   /**

@@ -16,10 +16,13 @@ test('SavedState: logs failures and retries a failed save', async () => {
   const [state, next] = [new SavedState(options), new SavedState(options)]
   expect(await state.load()).toEqual({})
   state.markChanged()
-  await logger.logged('state not saved; retrying')
+  await logger.logged('failed to save the state file; retrying')
   await rm(join(stateDir, 'a.json.new'), { recursive: true })
   await state.close()
   expect(await next.load()).toEqual({ count: 1 })
   await next.close()
-  expect(logger.messages).toEqual(['state not read', 'state not saved; retrying'])
+  expect(logger.messages).toEqual([
+    'failed to read the state file',
+    'failed to save the state file; retrying',
+  ])
 })

@@ -4,19 +4,19 @@ import { describeError, errorCode } from '../../std/errors.ts'
 import { SYSTEM_TIMERS, type Timers } from '../../net/loop/timers.ts'
 import { StateFile } from '../records/state-file.ts'
 
-/** How often changes are saved. A killed node loses the changes from the last interval. */
+/** How often changes are saved to disk. A crash loses at most the changes of the last interval. */
 const SAVE_INTERVAL_MS = 1_000
 
 export type SavedFile = Pick<StateFile, 'read' | 'write'>
 
 export interface SavedStateOptions {
-  /** An empty string disables persistence. */
+  /** The directory for the state file. An empty string disables persistence. */
   readonly stateDir: string
   readonly name: string
   readonly content: () => object
   readonly logger: Logger
   readonly timers?: Timers
-  /** Overrides file system access. */
+  /** Opens the state file. Can be overridden to replace file system access. */
   readonly openFile?: (path: string) => SavedFile
 }
 
@@ -45,7 +45,7 @@ export class SavedState {
     if (this.file === undefined) return {}
     const content = await this.file.read().catch((error: unknown) => {
       if (errorCode(error) === 'newer-format') throw error
-      this.options.logger.error('state not read', { path: this.path, reason: describeError(error) })
+      this.options.logger.error('failed to read the state file', { path: this.path, reason: describeError(error) })
     })
     const { timers = SYSTEM_TIMERS } = this.options
     this.cancelTimer = timers.every(SAVE_INTERVAL_MS, () => void this.save())
@@ -79,7 +79,7 @@ export class SavedState {
       this.isFailing = false
     } catch (error) {
       const logFields = { path: this.path, reason: describeError(error) }
-      if (!this.isFailing) logger.error('state not saved; retrying', logFields)
+      if (!this.isFailing) logger.error('failed to save the state file; retrying', logFields)
       this.isFailing = true
       this.hasChanged = true
     }

@@ -35,6 +35,6 @@ test.each(['customer.com', 'a.b.eu.example.com', 'eu.example.com', '[::1]:80', '
   },
 )
 
-test('HostDirectory: substitutes the label literally, not as a replacement pattern', () => {
+test('HostDirectory: substitutes a hostname label literally, not as a String.replace pattern', () => {
   expect(directory.find('$&.eu.example.com')?.endpointId).toBe('$&')
 })

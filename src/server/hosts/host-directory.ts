@@ -11,8 +11,8 @@ export interface HostTarget {
   /** The endpoint's tenant. Empty if the rule specifies none. */
   readonly tenantId: string
   /**
-   * For a path-routed host: all of its endpoints, longest path first. This target is the last
-   * entry.
+   * Set for a path-routed host: all of the host's endpoints, longest path first. The other
+   * properties of this object describe the last entry.
    */
   readonly paths?: readonly PathTarget[]
 }
@@ -23,8 +23,8 @@ export interface PathTarget extends HostTarget {
   readonly prefix: string
   readonly isStripped: boolean
   /**
-   * Whether the endpoint may be public even though its pages can use the sessions of the host's
-   * other endpoints.
+   * The `share_origin` setting: allows this endpoint to be public, although its pages can then use
+   * the sessions of the host's other endpoints.
    */
   readonly sharesOrigin: boolean
 }
@@ -40,7 +40,10 @@ export class HostDirectory {
   private readonly rules = new Map<string, HostRule[]>()
   private readonly findClaimant: (name: string) => RouteKey | undefined
 
-  /** `findClaimant` returns the endpoint whose listeners claim a host name (see ClusterTable). */
+  /**
+   * `findClaimingEndpoint` returns the endpoint whose listeners claim a host name (see
+   * ClusterTable).
+   */
   constructor(rules: readonly HostRule[], findClaimant: (name: string) => RouteKey | undefined) {
     this.findClaimant = findClaimant
     this.configure(rules)
@@ -65,7 +68,7 @@ export class HostDirectory {
     return rules && buildHostTarget(rules, host)
   }
 
-  /** Looks up a Host header value. */
+  /** Returns the endpoint that a Host header value maps to, if it is a custom domain. */
   find(host: string): HostTarget | undefined {
     const name = normalizeHost(host)
     const rules = findByHost(this.rules, name)

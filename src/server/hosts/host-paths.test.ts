@@ -68,12 +68,12 @@ test.each([
 const WEB = { host: 'a.test', endpoint: 'web' }
 
 test.each([
-  [[{ ...WEB, path: 'api' }], 'path must be like'],
-  [[{ ...WEB, path: '/a/../b' }], 'path must be like'],
-  [[{ ...WEB, path: '/a/*' }], 'path must be like'],
+  [[{ ...WEB, path: 'api' }], 'path must look like'],
+  [[{ ...WEB, path: '/a/../b' }], 'path must look like'],
+  [[{ ...WEB, path: '/a/*' }], 'path must look like'],
   [[{ ...WEB, path: '/_piko' }], '_piko'],
-  [[{ ...WEB, path: '/'.padEnd(201, 'a') }], 'more than 200'],
-  [[{ ...WEB, strip_path: true }], 'strip_path needs a path'],
+  [[{ ...WEB, path: '/'.padEnd(201, 'a') }], 'at most 200'],
+  [[{ ...WEB, strip_path: true }], 'strip_path is set, but the rule has no path'],
   [[WEB, { ...WEB, path: '/a', tenant: 'acme' }], 'the same tenant'],
   [['/a/b', '/A'].map((path) => ({ host: 'a.test', endpoint: 'web', path })), 'differ in case'],
 ])('proxy.hosts: rejects %j', (hosts, text) => {

@@ -100,7 +100,7 @@ export function trailingSlashRedirect(
   return { ...localReply(302, { Location: location }), error: 'slash added' }
 }
 
-/** The parts of the client's URL that are forwarded to a service whose prefix is stripped. */
+/** The original host and path prefix, as forwarded to a service whose path prefix is stripped. */
 export interface ForwardedUrl {
   /** The Host and X-Forwarded-Host values. */
   readonly hosts: readonly string[]

@@ -9,7 +9,8 @@ import { endpointIdError } from '../../net/endpoint-id.ts'
 export const LABEL_PLACEHOLDER = '{1}'
 
 /**
- * Allows only segments that need no URL escaping and that every service interprets the same way.
+ * Matches a valid path prefix. Its segments must need no URL escaping, and all services must
+ * interpret them the same way.
  */
 const PATH = /^(?:\/[\w.~@+=,-]*[\w~@+=,-])*\/?$/
 const PATH_MAX = 200
@@ -53,12 +54,12 @@ const ruleSection = section(
   {
     *check({ host, path, endpoint, tenant, stripPath }) {
       if (stripPath && getPathPrefix({ path }) === '') {
-        yield { at: 'stripPath', text: 'strip_path needs a path' }
+        yield { at: 'stripPath', text: 'strip_path is set, but the rule has no path' }
       }
       if (!host.startsWith('*') && endpoint.includes(LABEL_PLACEHOLDER)) {
         yield {
           at: 'endpoint',
-          text: `endpoint has ${LABEL_PLACEHOLDER}, but host has no asterisk`,
+          text: `endpoint contains ${LABEL_PLACEHOLDER}, but host has no wildcard (*)`,
         }
       }
       const error = endpointIdError(endpoint, tenant)
@@ -67,7 +68,7 @@ const ruleSection = section(
   },
 )
 
-/** Host names are already normalized by `hostPattern`. */
+/** One rule in `proxy.hosts`. Its host name has already been normalized. */
 export type HostRule = ConfigOf<typeof ruleSection>
 
 /** `proxy.hosts`: maps custom domains to endpoints. */
@@ -86,10 +87,11 @@ export function getPathPrefix({ path }: { readonly path: string }): string {
 }
 
 function validatePath(path: string): string | undefined {
-  if (path.length > PATH_MAX) return `path has more than ${PATH_MAX} characters`
+  if (path.length > PATH_MAX) return `path must be at most ${PATH_MAX} characters long`
   if (/\/_piko(?:\/|$)/i.test(path)) return 'path must not contain the segment _piko'
   if (PATH.test(path)) return undefined
-  return 'path must be like /api/v1: letters, digits and ._~@+=,-, with no segment ending in a dot'
+  return 'path must look like /api/v1: it may contain only letters, digits and ._~@+=,- and no ' +
+    'segment may end in a dot'
 }
 
 /** Reports path rules that conflict with another rule for the same host. */
@@ -98,7 +100,7 @@ export function* findConflictingHostRules(rules: readonly HostRule[]): Generator
     const { host, path, tenant } = rule
     const sameHostRules = rules.filter((other) => other.host === host)
     if (sameHostRules.some((other) => other.tenant !== tenant)) {
-      yield { at: 'hosts', text: `hosts: the endpoints of ${host} must have the same tenant` }
+      yield { at: 'hosts', text: `hosts: all rules for ${host} must have the same tenant` }
       return
     }
     const prefix = getPathPrefix(rule)
@@ -108,7 +110,7 @@ export function* findConflictingHostRules(rules: readonly HostRule[]): Generator
       .map((other) => getPathPrefix(other))
       .find((other) => differsOnlyInCase(other))
     if (conflicting === undefined) continue
-    yield { at: 'hosts', text: `hosts: ${path} and ${conflicting} of ${host} differ in case` }
+    yield { at: 'hosts', text: `hosts: the paths ${path} and ${conflicting} on ${host} overlap, but differ in case` }
   }
 }
 
@@ -135,6 +137,7 @@ export function* findUnknownTenants(
 ): Generator<Diagnostic> {
   for (const { host, tenant } of rules) {
     if (tenant === '' || tenants.some(({ id }) => id === tenant)) continue
-    yield { at: 'proxy', text: `hosts: the tenant ${tenant} of ${host} is not in upstream.tenants` }
+    yield { at: 'proxy', text: `hosts: the rule for ${host} refers to the tenant ${tenant}, which is not in ` +
+      'upstream.tenants' }
   }
 }

@@ -16,9 +16,9 @@ export interface PublicOriginsOptions {
 
 /**
  * Resolves the origins that operators assigned to endpoints through `proxy.public_url`,
- * `proxy.hosts` and tenant domains. Only these origins can be trusted, because any host at all
- * selects an endpoint by its first label. The scheme and port come from `public_url`, and default
- * to https and 443.
+ * `proxy.hosts` and tenant domains. Other origins are untrusted, because a client can reach an
+ * endpoint under any host that starts with its id. The scheme and port come from `public_url`, and
+ * default to https and 443.
  */
 export class PublicOrigins {
   private readonly options: PublicOriginsOptions

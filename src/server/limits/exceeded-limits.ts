@@ -4,8 +4,8 @@ import type { Family } from '../../metrics/family.ts'
 import type { Metrics } from '../../metrics/metrics.ts'
 
 /**
- * The limits that are counted, named after their settings. Limits without a setting have a short
- * name.
+ * The values of the `limit` metric label. Each is the path of the limit's setting, or a short name
+ * if the limit is not configurable.
  */
 export const LIMITS = [
   'proxy.limits.max_connections',
@@ -62,7 +62,7 @@ export class ExceededLimits {
   private readonly report: LimitReport
   private readonly lastLoggedMs = new Map<Limit, number>()
 
-  /** `report` is called once for each log line. */
+  /** `report` is rate limited together with the log: it is called whenever a warning is logged. */
   constructor(metrics: Metrics, logger: Logger, report: LimitReport = () => {}) {
     this.logger = logger
     this.report = report

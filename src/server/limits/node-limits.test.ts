@@ -8,7 +8,7 @@ import { NodeLimits } from './node-limits.ts'
 
 const load = (...argv: string[]) => loadConfig(serverConfig, { argv })
 
-test('NodeLimits: applies reloaded limits without a restart and exempts new load balancers', () => {
+test('NodeLimits: applies reloaded limits without a restart, and exempts newly configured load balancers', () => {
   const limits = new NodeLimits(load(), {
     metrics: new Metrics(),
     youngGc: YoungGenerationGc.enable(),

@@ -12,7 +12,10 @@ import type { PortGuard, PortLimits } from './port-guard.ts'
 import { recordSessionLimit } from './session-limit.ts'
 import { bufferedBytesMax } from './settings.ts'
 
-/** A port's guard and buffer budget, and the counters for exceeded limits. */
+/**
+ * Everything that a port needs to enforce limits: its connection limiter, the node's buffer budget
+ * and the violation counters.
+ */
 export interface PortBounds {
   readonly guard: PortGuard
   readonly exceeded: ExceededLimits
@@ -37,7 +40,10 @@ export type SharedPort = 'proxy' | 'upstream' | 'gossip'
 
 /** Hooks to the other processes of a multi-process node. */
 export interface OtherProcesses {
-  /** Hands a shared port's connection to another process. Undefined if this process serves them. */
+  /**
+   * Hands a new connection over to a worker process. Undefined if this process serves connections
+   * itself.
+   */
   readonly take?:
     | ((port: SharedPort, socket: Socket, ended: () => void, tcpPort?: string) => void)
     | undefined
@@ -62,7 +68,8 @@ export class NodeLimits {
   private readonly exceeded: ExceededLimits
   private readonly youngGc: YoungGenerationGc
   /**
-   * A port name can appear twice: the redirect port has its own guard with the proxy port's limits.
+   * The guards of all ports. `proxy` can appear twice, because the HTTP redirect port has a
+   * separate guard with the proxy port's limits.
    */
   private readonly guards: (readonly [PortName, PortGuard])[] = []
   private readonly processes: OtherProcesses
@@ -82,8 +89,8 @@ export class NodeLimits {
   }
 
   /**
-   * Creates the guard for a port. With `isServedHere`, its connections are never handed to another
-   * process.
+   * Creates the guard for a port. If `isServedHere` is true, this process serves the port's
+   * connections instead of handing them to a worker.
    */
   forPort(port: PortName, isServedHere = false): PortBounds {
     const { exceeded, budget, youngGc } = this
@@ -146,7 +153,10 @@ export class NodeLimits {
     this.exceeded.record(limit, peer)
   }
 
-  /** Records the limit that caused a session or stream to close, if any. */
+  /**
+   * If `error` closed a yamux session or stream because a limit was exceeded, counts that
+   * violation.
+   */
   readonly recordSessionLimit = (error: YamuxError): void =>
     recordSessionLimit(this.exceeded, error)
 }

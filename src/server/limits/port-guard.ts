@@ -16,13 +16,13 @@ export interface PortGuard {
   /** The last time the port had a connection, as a `performance.now()` timestamp. */
   readonly lastUsedMs: number
   /**
-   * Applies the limits to a server. `silenceMs` is how long a new connection may go without sending
-   * data. `introduce` determines the client behind a load balancer.
+   * Applies the limits to a server. `firstByteTimeoutMs` is how long a new connection may wait
+   * before sending data. `resolveClient` determines the client IP behind a load balancer.
    */
   attach(server: Server, silenceMs: () => number, resolveClient?: ClientResolver): void
   /**
-   * Counts a connection transferred from another port. Returns false if it is refused, or held open
-   * because of a ban.
+   * Applies the limits to a connection transferred from another port. Returns false if the
+   * connection is refused, or tarpitted because its address is banned.
    */
   admit(socket: Socket): boolean
   /**
@@ -45,8 +45,8 @@ export interface PortGuard {
   /** Applies a ban made by another process of this node. */
   adoptBan(address: string): void
   /**
-   * Returns the reply for a banned client behind a proxy. The connection belongs to the proxy and
-   * may carry other clients, so it is neither held nor closed.
+   * Returns a 429 if a client behind a proxy is banned. The connection is not tarpitted or closed,
+   * because the proxy may be using it for other clients.
    */
   checkBan(client: { readonly address: string; readonly clientIp: string }): LocalReply | undefined
   /** Lists the currently banned addresses. */
@@ -56,14 +56,14 @@ export interface PortGuard {
   /** Counts and bans an address whose connection sent too many frames without data. */
   flooded(address: string): void
   /**
-   * Records a malformed head. Returns true once the address has sent so many that it no longer gets
-   * a response.
+   * Records a malformed request head. Returns true if the address has sent too many, in which case
+   * no response should be sent.
    */
   recordMalformedHead(socket: Socket): boolean
   /**
-   * If `reply` rejects a bad token, counts the failure and bans the client after too many. Closes
-   * the connection unless it belongs to a proxy, and returns whether it did. `address` is the
-   * client IP as reported by trusted proxies.
+   * If `reply` rejects an invalid token, counts the failure and bans the client after too many
+   * failures. A banned client's connection is closed, unless it belongs to a proxy. Returns whether
+   * the connection was closed. `address` is the client IP as reported by trusted proxies.
    */
   closeIfBadTokenFlood(socket: Socket, reply: object | undefined, address?: string): boolean
   /** Resolves once the port has no connections. */
@@ -80,8 +80,8 @@ export interface PortLimits {
 }
 
 /**
- * Connections from banned addresses are held open (tarpitted), up to HELD_MAX and at most
- * 1/HELD_DIVISOR of the connection limit.
+ * The maximum number of tarpitted connections from banned addresses. They may also take up at most
+ * 1/TARPIT_DIVISOR of the connection limit.
  */
 const HELD_MAX = 8_192
 const HELD_DIVISOR = 8
@@ -94,7 +94,10 @@ const TOO_MANY_CONNECTIONS = serializeReply({
 
 const BANNED = requestError(429, 'this address is banned for a flood')
 
-/** The limit to count when a connection times out without sending any data. */
+/**
+ * For each port, the limit that is reported as exceeded when a new connection times out without
+ * sending any data.
+ */
 const FIRST_BYTE_LIMITS = {
   proxy: 'proxy.http.read_header_timeout',
   upstream: 'upstream.limits.handshake_timeout',

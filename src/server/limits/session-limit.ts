@@ -2,7 +2,9 @@ import { WebSocketError } from '../../websocket/error.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { ExceededLimits, Limit } from './exceeded-limits.ts'
 
-/** Records the limit that caused a session or stream to close, if any. */
+/**
+ * If `error` closed a yamux session or stream because a limit was exceeded, counts that violation.
+ */
 export function recordSessionLimit(exceeded: ExceededLimits, error: YamuxError, peer = ''): void {
   const limit = limitForError(error)
   if (limit !== undefined) exceeded.record(limit, error.client || peer)

@@ -15,6 +15,6 @@ test.each([
   expect(bufferedBytesMax(maxBufferedBytes, memory * MIB)).toBe(mib * MIB)
 })
 
-test('limits.max_buffered_bytes: 0 does not mean auto', () => {
+test('limits.max_buffered_bytes: 0 is not treated as "auto"', () => {
   expect(() => loadConfig(limitsSection, { argv: ['--max-buffered-bytes=0'] })).toThrow('1MiB')
 })

@@ -36,10 +36,10 @@ const DUAL = {
 
 test.each([
   ['a private address', { has: ['203.0.113.1', '10.0.0.1'] }, '10.0.0.1:8003'],
-  ['a shared address', { has: ['100.64.0.1'] }, '100.64.0.1:8003'],
+  ['a CGNAT address', { has: ['100.64.0.1'] }, '100.64.0.1:8003'],
   ['a public address', { has: ['203.0.113.1'] }, '203.0.113.1:8003'],
   ['IPv6 only', { has: ['fe80::1', '2001:db8::1'] }, '[2001:db8::1]:8003'],
-  ['IPv6 beside link-local IPv4', { has: ['169.254.172.2', 'fd00::1'] }, '[fd00::1]:8003'],
+  ['IPv6 and link-local IPv4', { has: ['169.254.172.2', 'fd00::1'] }, '[fd00::1]:8003'],
   ['no network', { join: ['127.0.0.1:8004', '[::1]'] }, '127.0.0.1:8003'],
   ['a Docker bridge and a VPN route', { ...VPN, join: ['100.64.0.2'] }, '100.64.0.1:8003'],
   ['a join hostname', { ...VPN, join: ['n:9'], names: { n: ['100.64.0.2'] } }, '100.64.0.1:8003'],
@@ -49,7 +49,7 @@ test.each([
   ['an IPv4-only bind', { ...DUAL, join: ['fd00::2'], bind: '0.0.0.0:8003' }, '10.0.0.1:8003'],
   ['a specific bind address', { ...DUAL, bind: '[fd00::1]:8003' }, '[fd00::1]:8003'],
   ['a bind hostname', { ...DUAL, bind: 'me:8003', names: { me: ['fd00::1'] } }, '[fd00::1]:8003'],
-  ['a translated address', { ...DUAL, advertise: '203.0.113.1:30003' }, '203.0.113.1:30003'],
+  ['a NAT address', { ...DUAL, advertise: '203.0.113.1:30003' }, '203.0.113.1:30003'],
   ['only a port to advertise', { ...DUAL, advertise: ':30003' }, '10.0.0.1:30003'],
   ['a wildcard advertise address', { ...DUAL, advertise: '0.0.0.0:0' }, '10.0.0.1:8003'],
   ['IPv6 written in full', { advertise: '[FD00:0:0:0:0:0:0:1]:8003' }, '[fd00::1]:8003'],

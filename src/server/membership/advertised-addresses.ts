@@ -23,8 +23,8 @@ const SETTING = 'cluster.gossip.advertise_addr'
 const LOOPBACK = '127.0.0.1'
 
 /**
- * The DNS timeout for the join hostnames. After that, the address is chosen from the local
- * interfaces.
+ * The DNS timeout for the join hostnames. On timeout, the advertised address is chosen from the
+ * local network interfaces instead.
  */
 const LOOKUP_TIMEOUT_MS = 2_000
 const RETRY_MS = 1_000
@@ -76,8 +76,8 @@ export class AdvertisedAddresses {
     const { config, network } = options
     const { bindAddr, advertiseAddr } = config.gossip
     const localIps = network.interfaces()
-    // A port bound to loopback cannot reach other machines, so it cannot advertise a wrong address
-    // to them.
+    // Skip the route lookup if the gossip port is bound to loopback, since it cannot reach other
+    // machines anyway.
     const targets = isLoopback(bindAddr.host) ? [] : await resolveJoinTargets(options)
     const hosts = rankHosts(await findRouteSources(targets, network), localIps)
     const configuredHost = [advertiseAddr?.host ?? '', bindAddr.host].find(
@@ -160,8 +160,8 @@ function rankHosts(sources: readonly string[], localIps: readonly string[]): str
 }
 
 /**
- * Chooses the best of `candidates`. Prefers an IP family that the port listens on, and within it an
- * address of this machine, then any non-loopback address.
+ * Chooses the address to advertise from `candidates`. Prefers an IP family that the port listens
+ * on. Within that family it prefers an address of this machine, then any non-loopback address.
  */
 function chooseHost(
   bound: string,
@@ -213,6 +213,6 @@ function createUnreachableError(
   const remedy = `set ${SETTING} to an address that the other nodes can reach`
   return new ListenError(
     'listen',
-    `gossip port: ${remoteTarget} cannot reach it: ${cause}; ${remedy}`,
+    `gossip port: not reachable from ${remoteTarget}: ${cause}; ${remedy}`,
   )
 }

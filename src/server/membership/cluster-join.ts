@@ -8,13 +8,17 @@ import { LocalAddresses, type GossipAddresses } from './local-addresses.ts'
 import { Readiness, type SyncResult, type StartVerdict } from './readiness.ts'
 import type { ClusterConfig } from './settings.ts'
 
-/** The delay before retrying an address that responded, and one that did not. */
+/**
+ * The delay before retrying a sync with a node that responded but whose state has not arrived yet.
+ */
 const PENDING_RETRY_MS = 50
+/** The delay before retrying a sync with an unresponsive address. */
 const NO_RESPONSE_RETRY_MS = 1_000
-/** When a waiting node first logs its progress, and how often it logs after that. */
+/** The delay before a node that is waiting to join first logs its progress. */
 const FIRST_LOG_MS = 1_000
+/** The interval between further progress logs while waiting to join. */
 const LOG_INTERVAL_MS = 10_000
-/** How often a waiting node checks whether its ID has become free. */
+/** How often a starting node rechecks an ID conflict. */
 const ID_CHECK_MS = 200
 
 /** Thrown if no join address responded, or if another node holds this node's ID. */
@@ -26,7 +30,7 @@ interface ClusterJoinOptions {
   readonly config: Pick<ClusterConfig, 'join' | 'joinTimeoutMs' | 'abortIfJoinFails'>
   readonly needsRecords: boolean
   readonly addresses: GossipAddresses
-  /** Has gossip contact these addresses, which exclude the local node's own. */
+  /** Starts gossiping with these addresses. They never include the local node's address. */
   readonly contact: (addresses: readonly string[], nowMs: number) => void
   /** Syncs state from the node at an address (see `InitialSync.syncFrom`). */
   readonly syncFrom: (address: string) => Promise<SyncResult>
@@ -70,7 +74,10 @@ export class ClusterJoin {
     return this.state === 'unsynced'
   }
 
-  /** Whether the node is unsynced, or is configured to join other nodes and has never seen one. */
+  /**
+   * Whether the cluster may contain undiscovered nodes. True if this node is unsynced, or has a
+   * join list but has never found a peer.
+   */
   get mayMissNodes(): boolean {
     return this.isUnsynced || (this.options.config.join.length > 0 && this.readiness.mustFindPeer)
   }
@@ -108,7 +115,7 @@ export class ClusterJoin {
     this.evaluate()
   }
 
-  /** Stops syncing. A pending `wait` never settles, so startup does not continue. */
+  /** Cancels the join. A pending `wait` never settles, so startup does not continue. */
   cancel(): void {
     this.state = 'done'
     this.settleWait = undefined
@@ -124,7 +131,7 @@ export class ClusterJoin {
     resolveJoinAddress(joinAddress, addresses.advertised.port).then(
       (resolvedAddresses) => this.handleResolved(joinAddress, resolvedAddresses),
       (error: unknown) => {
-        logger.debug('join address not resolved', { joinAddress, reason: describeError(error) })
+        logger.debug('failed to resolve join address', { joinAddress, reason: describeError(error) })
         this.readiness.recordLookupFailure(joinAddress, toError(error), this.options.timers.nowMs())
         this.evaluate()
       },
@@ -221,10 +228,10 @@ export class ClusterJoin {
     const logFields = this.getProgressFields(nowMs)
     if (verdict === 'unsynced') {
       logger.warn(
-        'starting without the state of the cluster; revoked tokens may be admitted',
+        'starting without the cluster state; revoked tokens may be accepted',
         logFields,
       )
-    } else if (isAlone) logger.info('no other node to join yet; still looking', logFields)
+    } else if (isAlone) logger.info('no other nodes found yet; retrying', logFields)
     else if (!hasFoundPeer) logger.warn('failed to join the cluster; retrying', logFields)
   }
 
@@ -236,8 +243,8 @@ export class ClusterJoin {
     const timeout = formatDuration(this.options.config.joinTimeoutMs)
     return new JoinError(
       'join',
-      `cluster: none of the nodes to join answered within ${timeout}: ` +
-        `${this.readiness.formatResults()}; check the addresses and the secret, or set ` +
+      `cluster: no node in cluster.join responded within ${timeout}: ` +
+        `${this.readiness.formatResults()}; check the addresses and cluster.secret, or set ` +
         'cluster.abort_if_join_fails to false',
     )
   }

@@ -4,7 +4,10 @@ import { ADDRESS_KEY } from '../../gossip/entry.ts'
 import { displayName } from '../tenants/route-key.ts'
 import type { Membership } from './membership.ts'
 
-/** A node's status as reported by the status API, which uses the same values as the Go Piko. */
+/**
+ * A node's status as reported by the status API, which uses the same values as the original Go
+ * implementation.
+ */
 type ApiNodeStatus = 'active' | 'unreachable' | 'left'
 
 export interface NodeIdentity {
@@ -48,7 +51,10 @@ export interface EntryCount {
   readonly deleted: number
 }
 
-/** Go's zero time, which the Go Piko shows for a node that does not expire. */
+/**
+ * Go's zero `time.Time`, which the original Go implementation reports for a node that does not
+ * expire.
+ */
 const NO_EXPIRY = '0001-01-01T00:00:00Z'
 
 /** The local view of the cluster, formatted for the status API. */

@@ -25,7 +25,7 @@ test('ReplayWindow: accepts each counter once, in any order, unless it is older 
   )
 })
 
-test('ReplayWindow: a jump of a full window clears all earlier counters', () => {
+test('ReplayWindow: advancing by a full window size clears all earlier counters', () => {
   const window = new ReplayWindow()
   window.accept(0)
   window.accept(WINDOW)
@@ -69,7 +69,7 @@ test('DatagramCipher: each node, including the sender, accepts an encrypted pack
   expect([first.replays, second.replays, sender.replays]).toEqual([1, 0, 1])
 })
 
-test('DatagramCipher: a forged datagram does not block the real one', () => {
+test('DatagramCipher: a forged datagram does not cause the genuine datagram to be rejected as a replay', () => {
   const keys = new KeyRing(['s3cret'])
   const sender = new DatagramCipher(keys)
   const reader = new DatagramCipher(keys)

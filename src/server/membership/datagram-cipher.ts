@@ -76,7 +76,7 @@ export class DatagramCipher {
     const nonce = sealed.subarray(KEY_ID_BYTES, KEY_ID_BYTES + NONCE_BYTES)
     const sender = nonce.toString('latin1', 0, NONCE_PREFIX_BYTES)
     const counter = nonce.readUIntBE(NONCE_PREFIX_BYTES, COUNTER_BYTES)
-    // Check before decrypting, so that rejecting a replay is as cheap as sending it.
+    // Check for a replay before decrypting, so that replayed datagrams cost almost no CPU.
     if (this.windows.get(sender)?.isFresh(counter) === false) {
       this.replays += 1
       return undefined

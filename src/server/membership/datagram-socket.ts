@@ -9,7 +9,8 @@ import { isWildcardAddress, parseNodeAddress, supportsIpFamily } from './node-ad
 interface DatagramSocketHandler {
   packet(from: string, bytes: Buffer): void
   /**
-   * Called when a datagram from an unknown sender is dropped. `address` is its IP, without a port.
+   * Called when the rate limit drops a datagram from an unknown sender. `address` is the sender's
+   * IP, without a port.
    */
   refused(address: string): void
   /** Returns the addresses of known nodes, whose datagrams are accepted even during a flood. */
@@ -73,7 +74,7 @@ export class DatagramSocket {
       this.shared = await this.bindShared()
     } catch (cause) {
       const description = `${formatHostPort(address)} (UDP)`
-      throw new ListenError('listen', `gossip port: listen on ${description}: failed`, { cause })
+      throw new ListenError('listen', `gossip port: failed to listen on ${description}`, { cause })
     }
   }
 
@@ -141,8 +142,8 @@ export class DatagramSocket {
   }
 
   /**
-   * Sends during a flood. An unknown address also gets a connected socket, so that its reply can
-   * arrive.
+   * Sends a datagram over a connected socket, while the shared socket is closed because of a flood.
+   * An unknown destination also gets a connected socket, or its reply would be dropped.
    */
   private async sendConnected(address: string, bytes: Uint8Array): Promise<void> {
     if (this.isClosed) return

@@ -45,7 +45,8 @@ interface GossipPortOptions {
   readonly keys: KeyRing | undefined
   readonly limits: GossipPortLimits
   /**
-   * Receives estimates of the garbage that datagrams allocate, so that it can trigger GC in time.
+   * Triggers young-generation GC early, based on an estimate of the memory that received datagrams
+   * allocate.
    */
   readonly youngGc: YoungGenerationGc
   /** If set, receives each accepted connection before any read, to pass it to a worker process. */
@@ -59,17 +60,18 @@ const NO_HANDLER: GossipPortHandler = {
   nodeAddresses: () => [],
 }
 
-/** How many streams may be waiting for their first byte at once, and the timeout for that byte. */
+/** The maximum number of accepted connections that have not sent their first byte yet. */
 const PENDING_STREAMS_MAX = 256
+/** How long an accepted connection may take to send its first byte. */
 const FIRST_BYTE_TIMEOUT_MS = 5_000
 
-/** Limits how many streams of unknown kind are tarpitted, to leave connections free for nodes. */
+/** The maximum number of tarpitted connections, so that they cannot use up the connection limit. */
 const TARPIT_MAX = 256
 
 /**
- * The amount of garbage charged per datagram. It is deliberately overestimated to keep collections
- * frequent and short: collecting 1,000 datagrams takes about 0.3 ms, which delays requests during a
- * flood.
+ * The estimated heap allocation per datagram, used to schedule GC. It is deliberately too high, to
+ * keep collections frequent and short. Collecting 1,000 datagrams takes about 0.3 ms, which delays
+ * requests during a flood.
  */
 const DATAGRAM_GARBAGE_BYTES = 8_192
 
@@ -266,8 +268,8 @@ export class GossipPort {
   }
 
   /**
-   * Tarpits a stream of unknown kind. An HTTP client first gets a response saying that this is the
-   * gossip port.
+   * Tarpits a connection that uses an unknown protocol. An HTTP client first gets a response
+   * explaining that this is the gossip port.
    */
   private refuseUnknown(socket: Socket, chunk: Buffer): void {
     if (HTTP_METHOD.test(chunk.toString('latin1', 0, HTTP_METHOD_BYTES))) {

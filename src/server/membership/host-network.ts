@@ -16,7 +16,10 @@ export interface HostNetwork {
   findSourceAddress(target: string): Promise<string | undefined>
 }
 
-/** Any port would do, because routes do not depend on it. */
+/**
+ * The destination port for route lookups. Its value is arbitrary, because routing does not depend
+ * on the port.
+ */
 const DISCARD_PORT = 9
 
 export const SYSTEM_NETWORK: HostNetwork = {
@@ -60,6 +63,6 @@ export async function resolveHost(host: string): Promise<string[]> {
   const bytes = parseIp(host.replace(/^\[(.*)\]$/, '$1'))
   if (bytes !== undefined) return [formatIp(bytes)]
   const results = await lookup(host, { all: true })
-  // An address with a zone (`%eth0`) means nothing to another machine.
+  // Skip addresses with an IPv6 zone ID (`%eth0`), which are valid only on this machine.
   return results.map(({ address }) => address).filter((address) => parseIp(address) !== undefined)
 }

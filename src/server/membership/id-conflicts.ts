@@ -10,8 +10,8 @@ const CONFLICTS_MAX = 64
 
 /** The log level and message for each outcome of an ID conflict. */
 const LOG_LINES = {
-  waits: ['error', 'node id is taken: waiting until the node that has it is gone'],
-  keeps: ['warn', 'another node uses the id of this node, which keeps it'],
+  waits: ['error', 'node ID is already in use; waiting for the other node to stop'],
+  keeps: ['warn', "another node is using this node's ID; keeping the ID"],
   yields: ['error', 'node id belongs to an older node: leaving'],
 } as const satisfies Record<IdConflictEvent['outcome'], readonly ['error' | 'warn', string]>
 
@@ -47,8 +47,9 @@ export class IdConflicts {
   describe(holder: string): string {
     const other = holder === '' ? 'another node' : `the node at ${holder}`
     return (
-      `cluster: node id "${this.nodeId}" of this node at ${this.localAddress} belongs to ` +
-      `${other}; give each node an id of its own (cluster.node_id, cluster.node_id_prefix)`
+      `cluster: node id "${this.nodeId}" of this node (${this.localAddress}) is already in ` +
+        `use by ${other}; give each node a unique ID with cluster.node_id or ` +
+        'cluster.node_id_prefix'
     )
   }
 }

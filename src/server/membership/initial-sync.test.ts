@@ -52,41 +52,41 @@ class Scene {
   }
 }
 
-test('InitialSync: treats a peer as serving once it has published its proxy address', async () => {
+test('InitialSync: treats a peer as serving traffic once it has published its proxy address', async () => {
   expect(await new Scene(SERVING).visit()).toBe('serving')
   expect(await new Scene({ [RECORDS_KEY]: 'digest 1' }).visit()).toBe('merged')
 })
 
-test('InitialSync: returns merged for a peer that starts serving during the pull', async () => {
+test('InitialSync: returns "merged", not "serving", for a peer that starts serving while its records are being pulled', async () => {
   const scene = new Scene({ [RECORDS_KEY]: 'digest 1' })
   scene.catchUp = async () => scene.table.upsertKey('n2', PROXY_ADDRESS_KEY, '10.0.0.2:8000', 0)
   expect(await scene.visit()).toBe('merged')
 })
 
-test('InitialSync: returns merged for a serving peer that does not replicate records', async () => {
+test('InitialSync: returns "merged" for a serving peer that does not replicate records', async () => {
   expect(await new Scene({ [PROXY_ADDRESS_KEY]: '10.0.0.2:8000' }).visit()).toBe('merged')
 })
 
-test('InitialSync: an unsynced node gets merged from a peer that started after it', async () => {
+test('InitialSync: returns "merged", not "serving", if the local node started serving before the peer', async () => {
   const scene = new Scene(SERVING)
   scene.table.upsertKey('n1', PROXY_ADDRESS_KEY, '10.0.0.1:8000', 0)
   expect(await scene.visit()).toBe('merged')
 })
 
-test('InitialSync: waits for the gossip keys of the peer and of every node that it knows', async () => {
+test('InitialSync: waits for the gossip keys of the peer and of every node known to the peer', async () => {
   const [behind, unaware] = [new Scene(SERVING), new Scene(SERVING)]
   behind.sender = { ...behind.sender, version: 2 }
   unaware.others = [{ ...unaware.sender, id: 'n3' }]
   expect([await behind.visit(), await unaware.visit()]).toEqual(['pending', 'pending'])
 })
 
-test('InitialSync: returns pending if the records could not be fetched', async () => {
+test('InitialSync: returns "pending" if the peer\'s records could not be fetched', async () => {
   const scene = new Scene(SERVING)
   scene.catchUp = async () => Promise.reject(new Error('timeout'))
   expect(await scene.visit()).toBe('pending')
 })
 
-test('InitialSync: returns pending if the peer restarts during the pull', async () => {
+test('InitialSync: returns "pending" if the peer restarts while its records are being pulled', async () => {
   const scene = new Scene(SERVING)
   scene.catchUp = async () => {
     scene.sender = { ...scene.sender, generation: 6 }

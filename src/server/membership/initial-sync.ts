@@ -4,8 +4,9 @@ import type { ProbeResponse } from '../../gossip/probe.ts'
 import { SerialQueue } from '../../std/serial-queue.ts'
 import type { SyncResult } from './readiness.ts'
 
-/** The interval and maximum number of checks for whether gossip has delivered a node's state. */
+/** The polling interval while waiting for gossip to deliver a peer's state. */
 const CHECK_INTERVAL_MS = 10
+/** The maximum number of polls before the sync attempt times out. */
 const CHECKS_MAX = 200
 
 interface InitialSyncOptions {
@@ -62,8 +63,8 @@ export class InitialSync {
     const result =
       node.proxyAddress === '' || this.mayHaveCopiedThisNode(generation) ? 'merged' : 'serving'
     if (catchUp === undefined) return result
-    // A 0.1.0 node holds no records, so syncing from it does not prove that we have the cluster's
-    // records.
+    // A 0.1.0 node does not replicate records, so syncing from it does not count as a complete
+    // sync.
     if (node.records === '') return 'merged'
     try {
       await this.pulls.run(async () => catchUp(id))
@@ -78,8 +79,8 @@ export class InitialSync {
   }
 
   /**
-   * Whether the local node is already serving (unsynced) and the peer started later. The peer may
-   * then have copied its state from the local node, so it proves nothing about the cluster's state.
+   * Whether the peer may have copied its state from this node, in which case syncing from it proves
+   * nothing. True if this node is already serving unsynced and the peer started later.
    */
   private mayHaveCopiedThisNode(generation: number): boolean {
     const { cluster, table } = this.options

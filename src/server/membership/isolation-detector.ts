@@ -13,7 +13,7 @@ const ADDRESSES_PER_ROUND = 3
  */
 const ISOLATION_TTL_MS = 5_000
 
-/** A probed node's report about itself. */
+/** The fields of a probe response that identify the process and its heartbeat counter. */
 type ProbedNode = Pick<DigestEntry, 'id' | 'generation' | 'heartbeat'>
 
 /**
@@ -23,7 +23,7 @@ type ProbedNode = Pick<DigestEntry, 'id' | 'generation' | 'heartbeat'>
  * Receiving no datagrams is not enough evidence, because the last surviving node of a cluster
  * receives none either and must stay ready. The node therefore probes other addresses over TCP. If
  * a process's heartbeat increases between two probes, that process is still receiving datagrams, so
- * the fault is local.
+ * the problem is local.
  *
  * A node's heartbeat stops while it receives no datagrams. If UDP fails across the whole cluster,
  * no node finds evidence and all stay ready. A node that is also cut off over TCP stays ready too.

@@ -167,11 +167,11 @@ test('Membership: a node fails to start if it must join a cluster and finds no p
   const flags = ['--cluster.join-timeout', '5s']
   const { membership } = new Member(new Network(), { ...SECOND, flags })
   await expect(settled(membership.join())).rejects.toThrow(
-    'none of the nodes to join answered within 5s: 10.0.0.1:8003 (no answer)',
+    'no node in cluster.join responded within 5s: 10.0.0.1:8003 (no answer)',
   )
 })
 
-test('Membership: a node that may start alone waits one second for peers', async () => {
+test('Membership: a node that is allowed to start without a cluster waits one second for peers', async () => {
   const flags = ['--cluster.abort-if-join-fails=false']
   const { membership, logger } = new Member(new Network(), { ...SECOND, flags })
   const startMs = performance.now()
@@ -184,7 +184,7 @@ test('Membership: a node whose join list contains only itself starts immediately
   const alone = { ...SECOND, join: ['10.0.0.2'] }
   const { membership, logger } = new Member(new Network(), alone)
   await settled(membership.join())
-  expect(logger.messages).toContain('no other node to join yet; still looking')
+  expect(logger.messages).toContain('no other nodes found yet; retrying')
 })
 
 test('Membership: a node that is stopped while waiting to join never starts serving', async () => {
@@ -254,7 +254,7 @@ test('Membership: a node that shuts down is first marked as leaving, then as lef
   expect(second.gone).toEqual([])
 })
 
-test('Membership: a leaving node waits one second for unresponsive peers', async () => {
+test('Membership: a node that is shutting down waits one second for unresponsive peers', async () => {
   const { network, first, second } = await twoMembers()
   network.cut.add(second.address)
   const startMs = performance.now()
@@ -300,7 +300,7 @@ test('Membership: an isolated node detects its isolation before peers mark it un
   ])
 })
 
-test('Membership: the last surviving node is not isolated, even if it was before', async () => {
+test('Membership: the last surviving node does not count as isolated, even if it was isolated earlier', async () => {
   const { network, first, second } = await twoMembers()
   network.isolated.add(first.address)
   await vi.advanceTimersByTimeAsync(10_000)

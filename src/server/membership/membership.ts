@@ -35,15 +35,15 @@ const UNSYNCED_FAULT: Fault = {
     "the node is serving without having synced the cluster's records, so it may accept " +
     'revoked tokens',
   remedy:
-    'make every address in cluster.join reachable, or remove it; the log lists those that do ' +
-    'not respond',
+    'make sure that every address in cluster.join is reachable, or remove stale addresses; ' +
+      'the log lists the addresses that are not responding',
 }
 
 const ISOLATED_FAULT: Fault = {
   code: 'isolated',
   text:
-    'the node is not ready because other nodes are alive but no UDP datagrams reach its ' +
-    'gossip port',
+    'the node is not ready: other nodes are running, but their UDP datagrams are not ' +
+      "reaching this node's gossip port",
   remedy: 'allow UDP traffic to the gossip port between the nodes',
 }
 
@@ -69,7 +69,10 @@ export type Announcer = Pick<
 /** How many peers should acknowledge a leave notice, and how long to wait for them. */
 const LEAVE_ACKS = 3
 const LEAVE_TIMEOUT_MS = 1_000
-/** An address that does not answer a probe within this timeout is reported as `silent`. */
+/**
+ * The probe timeout. An address that does not respond in time is reported as unresponsive
+ * (`silent`).
+ */
 const PROBE_TIMEOUT_MS = 5_000
 
 /** The components created by `start`, once the local address is known. */
@@ -131,7 +134,7 @@ export class Membership implements GossipHost {
     ]
   }
 
-  /** Whether there may be nodes in the cluster that this node has never heard from. */
+  /** Whether the cluster may contain nodes that this node has not discovered. */
   get mayMissNodes(): boolean {
     return this.isIsolated || this.components?.join.mayMissNodes === true
   }
@@ -209,7 +212,7 @@ export class Membership implements GossipHost {
     if (this.components !== undefined) this.advertise(LEAVING_KEY, 'true')
   }
 
-  /** Reverts `announceDraining`. */
+  /** Advertises that this node has stopped draining and accepts new upstreams again. */
   announceServing(): void {
     this.advertise(LEAVING_KEY, 'false')
   }
@@ -249,7 +252,7 @@ export class Membership implements GossipHost {
   requestSync(address: string, message: Uint8Array): void {
     this.options.port.dial(address, StreamKind.sync, (outcome) => {
       if (outcome instanceof Socket) this.runSync(outcome, message)
-      else this.options.logger.debug('node not reached', { address, reason: outcome.message })
+      else this.options.logger.debug('failed to connect to node for gossip sync', { address, reason: outcome.message })
     })
   }
 
@@ -264,9 +267,9 @@ export class Membership implements GossipHost {
       case 'claimed':
         return
       case 'reborn':
-        return this.options.logger.info('node reborn', { 'node-id': event.id })
+        return this.options.logger.info('node incremented its gossip incarnation', { 'node-id': event.id })
       case 'reflected':
-        this.options.logger.info('join address leads back to this node', {
+        this.options.logger.info('join address loops back to this node', {
           address: event.address,
         })
         return this.components?.join.recordLoopback(event.address)
@@ -403,8 +406,8 @@ export class Membership implements GossipHost {
 const RANDOM_RANGE = 2 ** 47
 
 /**
- * Returns a cryptographically secure random number. Gossip derives its address proof key from
- * these.
+ * Returns a cryptographically secure random number in [0, 1). Gossip uses it to generate the key
+ * for address validation cookies.
  */
 function secureRandom(): number {
   return randomInt(RANDOM_RANGE) / RANDOM_RANGE

@@ -24,7 +24,7 @@ function readinessOf(found: ResolvedAddress[], config: Partial<ReadinessConfig> 
   return readiness
 }
 
-test('Readiness: syncing from one serving node is sufficient', () => {
+test('Readiness: a node is ready after syncing from one peer that is already serving', () => {
   const readiness = readinessOf([OTHER, THIRD])
   readiness.recordPeer(OTHER.address)
   expect(readiness.decide(200)).toEqual(WAIT)
@@ -32,7 +32,7 @@ test('Readiness: syncing from one serving node is sufficient', () => {
   expect(readiness.decide(200)).toEqual({ kind: 'synced' })
 })
 
-test('Readiness: syncing from another starting node is not sufficient while an address is unresponsive', () => {
+test('Readiness: syncing from a peer that is still starting does not make a node ready while a join address is unresponsive', () => {
   const readiness = readinessOf([OWN, OTHER, THIRD])
   readiness.recordResult(OTHER.address, 'merged')
   expect(readiness.addressesToSync).toEqual([THIRD.address])
@@ -40,7 +40,7 @@ test('Readiness: syncing from another starting node is not sufficient while an a
   expect(readiness.decide(TIMEOUT_MS)).toEqual({ kind: 'unsynced' })
 })
 
-test.each(['ENOTFOUND', 'ENODATA'])('Readiness: a cold start does not wait, with %s', (code) => {
+test.each(['ENOTFOUND', 'ENODATA'])('Readiness: a cluster cold start does not wait for a join hostname that fails with %s', (code) => {
   const readiness = readinessOf([OWN, OTHER, THIRD], { join: ['a', 'b'] })
   readiness.recordResult(OTHER.address, 'merged')
   readiness.recordResult(THIRD.address, 'refused')
@@ -77,7 +77,7 @@ test('Readiness: with abortIfJoinFails, a node that is not in its own join list 
   expect(may).toEqual(['cold', 'cold'])
 })
 
-test('Readiness: without records, waits 1 s for unresponsive addresses and longer for pending endpoints', () => {
+test("Readiness: if no record sync is needed, waits 1 s for unresponsive join addresses and longer for a known peer's endpoints", () => {
   const readiness = readinessOf([OWN, OTHER], { needsRecords: false })
   expect(readiness.decide(1_099)).toEqual({ kind: 'wait', untilMs: 1_100 })
   expect(readiness.decide(1_100)).toEqual({ kind: 'unanswered' })
@@ -85,7 +85,7 @@ test('Readiness: without records, waits 1 s for unresponsive addresses and longe
   expect(readiness.decide(1_100)).toEqual(WAIT)
 })
 
-test('Readiness: without records, waits a limited time for a slow DNS lookup', () => {
+test('Readiness: if no record sync is needed, waits a limited time for a slow DNS lookup', () => {
   const readiness = readinessOf([OWN], { join: ['a', 'b'], needsRecords: false })
   expect(readiness.decide(200)).toEqual({ kind: 'wait', untilMs: 6_000 })
 })
@@ -102,6 +102,6 @@ test('Readiness: formats the attempted addresses with their results', () => {
   readiness.recordLookupFailure('b', failure('ENOTFOUND'), 20)
   expect(readiness.formatResults()).toBe(
     '10.0.0.1:8003 (this node), 10.0.0.2:8003 (no answer), b (getaddrinfo ENOTFOUND), ' +
-      'c (being looked up)',
+      'c (DNS lookup in progress)',
   )
 })

@@ -2,28 +2,26 @@ import { formatDuration } from '../../std/duration.ts'
 import { errorCode } from '../../std/errors.ts'
 
 /**
- * How long a node that needs no records waits for unresponsive addresses, once DNS lookups are
- * done.
+ * How long a starting node waits for unresponsive join addresses after DNS resolution. Applies only
+ * if the node does not need to fetch records.
  */
 const RESPONSE_TIMEOUT_MS = 1_000
-/**
- * How long a node that needs no records waits for DNS lookups before starting that timeout anyway.
- */
+/** How long to wait for DNS resolution before starting RESPONSE_TIMEOUT_MS anyway. */
 const LOOKUP_TIMEOUT_MS = 5_000
 
 /** DNS error codes for a name that does not exist or has no addresses. */
 const NOT_FOUND_CODES: ReadonlySet<string | undefined> = new Set(['ENOTFOUND', 'ENODATA'])
 
 /**
- * The possible results of a sync attempt. `text` is used in logs. A result is final if retrying
- * could not add anything.
+ * The possible results of a sync attempt. `text` is used in logs. An address with a final result is
+ * not retried.
  */
 const SYNC_RESULTS = {
   own: { text: 'this node', isFinal: true },
   refused: { text: 'connection refused', isFinal: true },
   silent: { text: 'no answer', isFinal: false },
   /** A node is at the address, but its records or endpoints have not arrived yet. */
-  pending: { text: 'its state has not arrived', isFinal: false },
+  pending: { text: 'waiting for its state', isFinal: false },
   /**
    * The peer's state was copied but may be incomplete, for example because the peer is still
    * starting.
@@ -147,7 +145,10 @@ export class Readiness {
     return this.peers.size > 0
   }
 
-  /** Whether the node has found no peer yet and cannot be the first node of its cluster. */
+  /**
+   * Whether the node still has to find a peer: it has found none, and it is not in its own join
+   * list, so it cannot bootstrap the cluster.
+   */
   get mustFindPeer(): boolean {
     return (
       !this.hasFoundPeer && this.addresses().every((address) => this.getResult(address) !== 'own')
@@ -177,7 +178,7 @@ export class Readiness {
   formatResults(): string {
     const names = [...this.lookups].flatMap(([joinAddress, lookup]) => {
       if (lookup.kind === 'found') return []
-      return `${joinAddress} (${lookup.kind === 'failed' ? lookup.reason : 'being looked up'})`
+      return `${joinAddress} (${lookup.kind === 'failed' ? lookup.reason : 'DNS lookup in progress'})`
     })
     const format = (address: string) => `${address} (${SYNC_RESULTS[this.getResult(address)].text})`
     return [...this.addresses().map(format), ...names].join(', ')
@@ -188,8 +189,8 @@ export class Readiness {
   }
 
   /**
-   * Whether every hostname has either resolved or is known not to exist, so no node can be
-   * undiscovered.
+   * Whether DNS resolution is complete: every join hostname has either resolved or is known not to
+   * exist.
    */
   private get areNamesResolved(): boolean {
     return [...this.lookups.values()].every(

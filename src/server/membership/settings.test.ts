@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { loadConfig } from '../../config/read/load-config.ts'
 import { serverConfig } from '../settings.ts'
 
-const REFUSED = 'config: cluster: secret has fewer than 32 bytes'
+const REFUSED = 'config: cluster: secret must be at least 32 bytes long'
 
 function load(...argv: string[]): () => unknown {
   return () => loadConfig(serverConfig, { argv })
@@ -31,7 +31,7 @@ test('cluster.secret: requires at least 32 bytes, whether inline or from a file'
 
 test('cluster.previous_secrets: requires at least 32 bytes for each secret', () => {
   const [short, enough] = ['x'.repeat(31), 'x'.repeat(32)]
-  expect(load('--cluster.previous-secrets', `${enough},${short}`)).toThrow('has fewer than 32')
+  expect(load('--cluster.previous-secrets', `${enough},${short}`)).toThrow('must be at least 32')
   expect(load('--cluster.previous-secrets', `${enough},${enough}`)).not.toThrow()
 })
 

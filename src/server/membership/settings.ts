@@ -6,21 +6,24 @@ import { list, section, type ConfigOf } from '../../config/schema/section.ts'
 import { address, sharedSecret, text } from '../../config/schema/text-fields.ts'
 import { isIpAddress, parseHostPort } from '../../std/host-port.ts'
 
-/** Matches the length of the derived keys. Anyone who guesses the secret can act as a node. */
+/**
+ * The minimum secret length, equal to the length of the derived keys. Anyone who guesses the secret
+ * can impersonate a node.
+ */
 const SECRET_BYTES_MIN = 32
 
 function validateSecret(value: SecretText): string | undefined {
   const isShort = value.isSet && value.byteLength < SECRET_BYTES_MIN
-  return isShort ? `secret has fewer than ${SECRET_BYTES_MIN} bytes` : undefined
+  return isShort ? `secret must be at least ${SECRET_BYTES_MIN} bytes long` : undefined
 }
 
 const SECRET_FORMAT_HELP =
   `at least ${SECRET_BYTES_MIN} bytes, such as the ` + 'output of openssl rand -hex 32'
 
-const JOIN_FORMAT_HELP = 'a host or host:port, as in piko.internal or 10.0.0.1:8003'
+const JOIN_FORMAT_HELP = 'a host or host:port, such as piko.internal or 10.0.0.1:8003'
 
 function validateJoinAddress(node: string): string | undefined {
-  if (node.includes('://')) return 'join does not accept a URL; omit the scheme and the path'
+  if (node.includes('://')) return 'join addresses must not be URLs; omit the scheme and the path'
   const host = parseHostPort(node)?.host ?? node
   return isIP(host) !== 0 || isIpAddress(host) || !/[\s/:@,]/.test(host)
     ? undefined

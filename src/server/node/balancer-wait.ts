@@ -1,7 +1,7 @@
 /**
- * Waits `delayMs` for load balancers to notice that the node is shutting down. Returns early once
- * no port has had a connection for `delayMs`, because a load balancer that could notice within the
- * delay would run health checks at least that often. `lastUsedMs` returns when any port last had an
+ * Waits up to `delayMs` for load balancers to notice that the node is shutting down. Returns early
+ * once all ports have been idle for `delayMs`, since no load balancer is then health-checking the
+ * node often enough to notice in time. `getLastUsedMs` returns the last time that any port had an
  * open connection.
  */
 export async function waitForBalancers(delayMs: number, lastUsedMs: () => number): Promise<void> {

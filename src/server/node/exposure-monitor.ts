@@ -13,9 +13,10 @@ interface ExposureMonitorDeps {
 }
 
 /**
- * Re-evaluates how the ports are protected, closing or opening the gossip port and logging warnings
- * as needed. Protection can change on a reload, and whenever an access rule or tenant is written at
- * runtime. Every process runs a monitor, because workers hold the relay sessions.
+ * Tracks which ports are protected by authentication. Logs warnings about unprotected ports, and
+ * closes the gossip port while it would bypass authentication. The check is repeated on every
+ * reload and whenever an access rule or tenant changes at runtime. Every process runs a monitor,
+ * because the relay sessions are in the workers.
  */
 export class ExposureMonitor {
   private config: ServerConfig
@@ -33,8 +34,8 @@ export class ExposureMonitor {
   }
 
   /**
-   * The effective settings plus the rules and tenants created at runtime. All reports on port
-   * exposure are based on this value.
+   * The effective settings plus the access rules and tenants created at runtime. Every check for
+   * unprotected ports uses this value.
    */
   get settings(): ServerConfig & PortSettings {
     const { accessRules, tenants } = this.deps

@@ -48,7 +48,8 @@ import { httpChallengeReply } from './http-challenge.ts'
 
 /** All features of a node, in startup order. The API lists them in the same order. */
 const FEATURES: readonly Feature[] = [
-  // Must be first: it rejects requests until it has started, and other features may start slowly.
+  // Must be first: the backup feature rejects requests until it has started, and other features may
+  // start slowly.
   backup,
   cluster,
   problems,
@@ -132,7 +133,8 @@ export class Features {
     }
     const challenges = getExclusiveHook(this.features, 'challenges')
     node.tls.challenges = challenges
-    // Handle ACME challenges first, because hosts served by features also need certificates.
+    // Answer ACME challenges before the other internal host handlers, because the hosts that
+    // features serve also need certificates.
     if (challenges !== undefined && usesAcme(node.config)) {
       node.internalHosts.unshift(({ request }) => httpChallengeReply(request, challenges))
     }
@@ -157,7 +159,10 @@ export class Features {
     for (const feature of this.features) await feature.load?.()
   }
 
-  /** Waits up to RESTORE_TIMEOUT_MS. Slower restores continue while the node serves traffic. */
+  /**
+   * Runs each feature's `restore` hook, waiting up to RESTORE_TIMEOUT_MS. Slower hooks continue in
+   * the background while the node serves traffic.
+   */
   async restore(): Promise<void> {
     let timer: NodeJS.Timeout | undefined
     const timeout = new Promise((resolve) => (timer = setTimeout(resolve, RESTORE_TIMEOUT_MS)))

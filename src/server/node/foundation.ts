@@ -21,7 +21,7 @@ export interface NodeProcesses
   extends OtherProcesses, Pick<OtherWorkers, 'forwardCall' | 'callWorkers'> {
   /** Number of processes that serve traffic. Undefined if this is the only one. */
   readonly count?: number
-  /** The TLS session ticket secret, shared by the primary process. */
+  /** The TLS session ticket secret, which the primary process passes to its workers. */
   readonly ticketSecret?: string
   /** Connects to another worker. Returns undefined if the address belongs to another node. */
   readonly dialWorker?: ((address: string) => Socket | undefined) | undefined
@@ -53,8 +53,8 @@ export class Foundation {
     const { proxy, upstream, admin, cluster } = config
     const nodeId = cluster.nodeId || cluster.nodeIdPrefix + randomNodeId()
     const metrics = new Metrics().withProcessMetrics().withLog(logger)
-    // Share ticket keys across nodes only if a private key also goes into their derivation.
-    // Otherwise the cluster secret alone would be enough to decrypt and forge session tickets.
+    // Share TLS session ticket keys across nodes only if they are also derived from a TLS private
+    // key. Otherwise the cluster secret alone would be enough to decrypt and forge session tickets.
     const hasKeyFiles = [proxy, upstream, admin].every(({ tls }) => !tls.acme || tls.cert !== '')
     const sharesTickets = cluster.secret.isSet && hasKeyFiles
     const ticketSecret =

@@ -44,7 +44,7 @@ test('HMAC keys: warns about each key shorter than 32 bytes, including tenant ke
   expect(warnings.map((text) => text.split(':')[0])).toEqual([
     'hmac_secret_key of proxy.auth has fewer than 32 bytes',
     'hmac_secret_key of upstream.auth has fewer than 32 bytes',
-    'hmac_secret_key of auth of the tenant a has fewer than 32 bytes',
+    'hmac_secret_key of auth section of tenant a has fewer than 32 bytes',
   ])
 })
 
@@ -78,7 +78,7 @@ test('HMAC keys: short keys in a JWKS cause a warning, or are rejected by min_ke
   writeFileSync(path, JSON.stringify({ keys }))
   const set = (bytes: number) =>
     `proxy: { auth: { jwks: { endpoint: "file://${path}" }, min_key_bytes: ${bytes} } }`
-  const warning = 'an HMAC key of a key set has fewer than 32 bytes: it can be guessed'
+  const warning = 'an HMAC key in the key set has fewer than 32 bytes and can be brute-forced'
   expect(await warningsOf(set(0))).toEqual([warning])
   expect(await warningsOf(set(32))).toEqual([warning])
   await expect(warningsOf(set(33))).rejects.toThrow('is unusable')

@@ -38,8 +38,8 @@ export function buildNodeReport(
 }
 
 /**
- * Fetches the view of a node whose admin port is reachable only from its own machine. Requires the
- * cluster secret, because the report reveals security weaknesses.
+ * RPC that fetches a node's status report and peer list. Used when the node's admin port is bound
+ * to loopback. Requires the cluster secret, because the report reveals security weaknesses.
  */
 export const NODE_VIEW_CALL = defineCall<null, NodeView>({
   name: 'node-view',
@@ -77,8 +77,8 @@ export function upstreamsHandler(
 }
 
 /**
- * Returns the upstreams of each endpoint, with the fraction of requests that each receives. Every
- * worker reports fractions for its own clients, and the node's values are their average.
+ * Returns the upstreams of each endpoint, with the fraction of requests that each receives. Each
+ * worker computes fractions for its own clients, and the results are averaged across workers.
  */
 export async function fetchUpstreamDetails(
   calls: Calls,

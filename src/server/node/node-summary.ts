@@ -69,7 +69,10 @@ function dashboardUrl({ host, port }: HostPort, { admin }: SummarySettings): str
   return `${hasTls(admin.tls) ? 'https' : 'http'}://${address}/ui/`
 }
 
-/** Describes who can access each port. `open` is true if anyone who can reach the machine can. */
+/**
+ * Describes who can access each port. `open` is true if the port accepts remote hosts without
+ * authentication.
+ */
 export function describePortAccess(settings: PortSettings): PortAccess[] {
   return PORTS.map(([port]) => {
     const { bindAddr } = port === 'gossip' ? settings.cluster.gossip : settings[port]
@@ -89,7 +92,7 @@ function describeAccess(port: PortName, host: string, settings: PortSettings): s
   }
   if (isOpen(settings, port)) return hosts
   if (port === 'proxy' && getAccessRules(settings).length > 0)
-    return `${hosts} that the rules admit`
+    return `${hosts} allowed by the access rules`
   const authSettings = listPortAuthSettings(settings, port)
   const credentials = [
     ...(authSettings.some((setting) => !/(?:client_cas|login)$/.test(setting)) ? ['a token'] : []),

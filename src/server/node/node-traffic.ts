@@ -5,17 +5,18 @@ import type { ProcessParts } from './process-parts.ts'
 
 /** Options for draining a node or worker. */
 export interface ShutdownOptions {
-  /** Whether there are other nodes that listeners can move to. */
+  /** Whether there are other nodes that listeners can reconnect to. */
   readonly hasOthers: boolean
   /**
-   * True if only this worker is shutting down, so listeners can move to the node's other workers.
+   * True if only this worker is shutting down. Listeners can then reconnect to the node's other
+   * workers.
    */
   readonly isWorker?: boolean
   /** Time allowed for in-flight requests to finish. */
   readonly withinMs: number
 }
 
-/** A node's in-flight work. */
+/** Counts of a node's in-flight requests and streams. */
 export interface TrafficLoad {
   /** Number of client requests and connections. */
   readonly requests: number
@@ -27,32 +28,41 @@ export interface TrafficLoad {
  * Controls all of a node's client and listener traffic. Applies configuration reloads, and shuts
  * down in these steps:
  *
- *     leave ──▶ finishRequests ──▶ drainTunnels ──▶ close ──▶ end
+ *     startDraining ──▶ finishRequests ──▶ drainTunnels ──▶ close ──▶ end
  */
 export interface Traffic {
   readonly load: TrafficLoad
-  /** Resolves when connections can be served. */
+  /** Starts the workers, if any. Resolves when connections can be served. */
   start?(): Promise<void>
   /** Applies the settings that can change at runtime. */
   reload(config: ServerConfig): void | Promise<void>
   /**
-   * Starts draining: clients reconnect and listeners dial other nodes, but existing traffic is
-   * still served.
+   * Starts draining. Clients and listeners are told to reconnect to other nodes, but existing
+   * traffic is still served.
    */
   leave(): void
-  /** Cancels the drain started by `leave`. */
+  /** Cancels draining: new connections are served again. */
   stay(): void
   /** Asks listeners that support make-before-break to open their replacement tunnel now. */
   moveListeners(options: ShutdownOptions): void
   /** Stops accepting clients. Resolves when all in-flight requests have completed. */
   finishRequests(): Promise<void>
-  /** Asks listeners to leave. Resolves when all tunnels have closed. */
+  /**
+   * Asks listeners to disconnect and reconnect to another node. Resolves when all tunnels have
+   * closed.
+   */
   drainTunnels(options: ShutdownOptions): Promise<void>
-  /** Aborts everything in flight. */
+  /** Aborts all in-flight requests and streams. */
   abort(): void
-  /** Resolves when nothing is in flight, including requests relayed from other nodes. */
+  /**
+   * Waits for all in-flight requests, including those relayed from other nodes, and closes the
+   * upstream port.
+   */
   close(): Promise<void>
-  /** Closes the sessions with other nodes, which carry RPCs to this node until this point. */
+  /**
+   * Closes the relay sessions with other nodes. After this, peers can no longer send RPCs to this
+   * node.
+   */
   end(): Promise<void>
 }
 
@@ -120,7 +130,8 @@ export class NodeTraffic implements Traffic {
   }
 
   async close(): Promise<void> {
-    // By now the peers know that this node is not serving, because it has rejected their relays.
+    // No new relayed requests arrive at this point: peers know that this node is draining, because
+    // it has been rejecting them.
     await this.parts.relays.drain()
     await this.parts.upstream.close()
   }

@@ -30,8 +30,8 @@ interface OpenNetworksDeps {
 }
 
 /**
- * Returns this node's agent networks in which any client can connect to a target without a token.
- * Returns undefined if the node's workers do not respond.
+ * Returns the agent networks on this node that any client can connect to without a token. Returns
+ * undefined if the node's workers do not respond.
  */
 export async function findOpenNetworks(
   settings: PortSettings,

@@ -11,7 +11,7 @@ const ARGV = [
   '--upstream.limits.max-tunnels=5',
 ]
 
-test('worker settings: survive transfer to another process unchanged, including secrets', () => {
+test('worker settings: are passed to a worker process unchanged, including secrets', () => {
   const config = loadConfig(serverConfig, { argv: ARGV })
   const sent: unknown = deserialize(serialize(serializeSettings(config)))
   const received = deserializeSettings(sent as typeof config)

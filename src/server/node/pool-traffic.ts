@@ -18,8 +18,8 @@ import {
 import type { ProcessParts } from './process-parts.ts'
 
 /**
- * Controls the traffic of a node with workers. `local` is the primary process, which only accepts
- * connections.
+ * Controls the traffic of a node that runs worker processes. `local` controls the primary process,
+ * which only accepts connections.
  */
 export class PoolTraffic implements Traffic {
   private readonly local: NodeTraffic
@@ -65,7 +65,10 @@ export class PoolTraffic implements Traffic {
     return { requests, streams }
   }
 
-  /** Rejects, leaving everything unchanged, if a worker cannot start with the new settings. */
+  /**
+   * Applies a new configuration to all workers. If a worker cannot start with the new settings,
+   * rejects and changes nothing.
+   */
   async reload(config: ServerConfig): Promise<void> {
     const changed = changedSettings(serverConfig, this.config, config)
     const needsNewWorkers = changed.some(({ reload }) => reload === 'workers')
@@ -128,7 +131,7 @@ export class PoolTraffic implements Traffic {
   }
 }
 
-/** The tunnels of all workers. The counts are up to one second old. */
+/** Aggregates the tunnels of all workers. The counts can be up to one second stale. */
 export class PoolTunnels implements NodeTunnels {
   private readonly pool: WorkerPool
 
@@ -160,7 +163,7 @@ export class PoolTunnels implements NodeTunnels {
   }
 }
 
-/** Aggregates the listener dial state of all workers. */
+/** Aggregates the workers' listener reconnection state for the rebalancer. */
 export class PoolListeners implements DialledListeners {
   private readonly pool: WorkerPool
 
@@ -179,7 +182,7 @@ export class PoolListeners implements DialledListeners {
 
 /**
  * Derives the settings for one of `count` workers. Limits enforced by the primary process are
- * disabled in the worker, and other node-wide limits are divided among the workers. `isText` is
+ * disabled in the worker, and other node-wide limits are divided among the workers. `isTextLog` is
  * whether the node logs in text format.
  */
 export function deriveWorkerSettings(
@@ -196,7 +199,8 @@ export function deriveWorkerSettings(
       ...upstream,
       limits: {
         ...upstream.limits,
-        // The primary process cannot tell which proxy port connections are tunnels.
+        // If the proxy port is shared, workers enforce this limit, because the primary process
+        // cannot tell which connections are tunnels.
         maxConnections: upstream.shareProxyPort ? perWorker(upstream.limits.maxConnections) : 0,
         maxTunnels: perWorker(upstream.limits.maxTunnels),
       },

@@ -13,7 +13,7 @@ function warningsOf(...argv: string[]): Record<string, string> {
   return Object.fromEntries(Array.from(warnings, ({ port, text }) => [port, text]))
 }
 
-test('exposureWarnings: reports each open port with its address, the risk and the settings that secure it', () => {
+test('exposureWarnings: reports each unauthenticated port with its address, the risk and the settings that secure it', () => {
   expect(warningsOf('--proxy.bind-addr=10.0.0.1:80')).toEqual({
     proxy:
       'the proxy port is open: every host that reaches 10.0.0.1:80 can send requests to every ' +
@@ -79,15 +79,16 @@ describe('tenant configuration that behaves differently from the Go implementati
     return texts.filter((text) => text.includes('tenant_namespaces'))
   }
 
-  test('warns and names the setting that controls the behavior', () => {
+  test('the tenant namespace warning explains how to set upstream.tenant_namespaces', () => {
     expect(namespaces()).toEqual([
-      'upstream.tenants: each tenant has endpoints of its own here, so requests that name no ' +
-        'tenant get 502 where the Go Piko routes them; set upstream.tenant_namespaces to ' +
-        'false to share all endpoints as there, or to true to keep them apart without this warning',
+      'upstream.tenants: each tenant has its own endpoint namespace, so requests that specify ' +
+        'no tenant get 502, whereas the Go Piko routes them; set upstream.tenant_namespaces to ' +
+        'false to share all endpoints as the Go Piko does, or to true to keep them separate and ' +
+        'silence this warning',
     ])
   })
 
-  test.each(['true', 'false'])('does not warn if tenant_namespaces is explicitly %s', (given) => {
+  test.each(['true', 'false'])('no tenant namespace warning is logged if tenant_namespaces is explicitly set to %s', (given) => {
     expect(namespaces(`--upstream.tenant-namespaces=${given}`)).toEqual([])
   })
 })
@@ -102,7 +103,7 @@ const LOOPBACK = ['proxy', 'upstream', 'admin', 'cluster.gossip'].map(
 )
 
 test('exposureWarnings: warns about * in allowed_origins, even on a loopback port', () => {
-  const advice = 'list the origins of your own pages in its place'
+  const advice = 'list the origins of your own pages instead'
   expect(
     warningsOf(
       ...LOOPBACK,
@@ -113,11 +114,11 @@ test('exposureWarnings: warns about * in allowed_origins, even on a loopback por
     ),
   ).toEqual({
     proxy:
-      '* in proxy.allowed_origins: any web page can open connections to every TCP ' +
-      `endpoint through the browser of its visitor; ${advice}`,
+      '* in proxy.allowed_origins: any web page can open connections to any TCP ' +
+      `endpoint through a visitor's browser; ${advice}`,
     upstream:
       '* in upstream.allowed_origins: any web page can register as an upstream ' +
-      `through the browser of its visitor with a token or certificate; ${advice}`,
+      `through a visitor's browser with a token or certificate; ${advice}`,
   })
 })
 
@@ -143,7 +144,7 @@ test.each([
     const file = join(folder, 'piko.yaml')
     writeFileSync(file, `proxy: {access: ${rules}}`)
     const texts = [...exposureWarnings(loadConfig(serverConfig, { argv: [], file }))]
-    expect(texts.some(({ text }) => text.includes('that no rule closes'))).toBe(isOpen)
+    expect(texts.some(({ text }) => text.includes('that no access rule protects'))).toBe(isOpen)
     expect(texts.at(-1)?.text).toContain('would get around proxy.access')
   },
 )

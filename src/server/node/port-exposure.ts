@@ -39,14 +39,14 @@ interface PortAuthSettings {
 
 const PORTS = ['proxy', 'upstream', 'admin'] as const
 
-/** What a remote host can do on each port if the port has no authentication. */
+/** What a remote host can do on each port if the port has no authentication. Used in warnings. */
 const OPEN_PORT_RISKS = {
   proxy: 'send requests to every endpoint',
-  upstream: 'register as an upstream of every endpoint',
+  upstream: 'register as an upstream for any endpoint',
   admin: 'read status and metrics',
 } as const
 
-/** A warning that is logged at startup. */
+/** A warning about an insecurely configured port. */
 export interface ExposureWarning {
   readonly text: string
   readonly port: string
@@ -79,20 +79,20 @@ export function* findPortConflicts(
   ]
   for (const [index, { name, host, port }] of ports.entries()) {
     if (isInRange(tcpPortRange, port)) {
-      yield { at: name, text: `proxy.tcp_port_range includes the port ${port} of ${name}` }
+      yield { at: name, text: `proxy.tcp_port_range includes the port ${port}, which is already used by ${name}` }
     }
     const other = ports
       .slice(0, index)
       .find((earlier) => earlier.port === port && hostsOverlap(earlier.host, host))
     if (port === 0 || other === undefined) continue
-    const text = `${other.name} and ${name} cannot both listen on port ${port}; change a bind_addr`
+    const text = `${other.name} and ${name} cannot both listen on port ${port}; change one of the addresses`
     yield { at: name, text }
   }
 }
 
 /**
- * Returns whether two bind hosts conflict. Outside Linux, a specific address and the wildcard
- * address can be bound to the same port.
+ * Returns whether two bind hosts conflict on the same port. On Linux, the wildcard address
+ * conflicts with any specific address. Other systems allow both to be bound.
  */
 function hostsOverlap(left: string, right: string): boolean {
   return left === right || (process.platform === 'linux' && (left === '' || right === ''))
@@ -135,22 +135,21 @@ export function* openPortWarnings(settings: PortSettings): Generator<ExposureWar
     if (isLoopback(bindAddr.host) || !isOpen(settings, port)) continue
     const address = formatHostPort(bindAddr)
     const risk =
-      `the ${port} port is open: every host that reaches ` +
-      `${address} can ${OPEN_PORT_RISKS[port]}`
+      `the ${port} port is open: any host that can reach ${address} can ${OPEN_PORT_RISKS[port]}`
     const text =
       port === 'proxy' && getAccessRules(settings).length > 0
-        ? `${risk} that no access rule protects; end proxy.access with a non-public rule for ` +
-          'the endpoint "*" and, if you use tenants, another for the tenant "*"'
-        : `${risk}; set ${port}.auth or ${port}.tls.client_cas, or a loopback address as ` +
-          `${port}.bind_addr`
+        ? `${risk} that no access rule protects; add a non-public rule for the endpoint "*" at ` +
+          'the end of proxy.access and, if you use tenants, another for the tenant "*"'
+        : `${risk}; set ${port}.auth or ${port}.tls.client_cas, or set ${port}.bind_addr to a ` +
+          'loopback address'
     yield { text, port, address }
   }
   yield* gossipWarning(settings)
 }
 
 /**
- * Returns whether unauthenticated clients can use the port. For the proxy port, this considers
- * endpoints that have no access rule of their own.
+ * Returns whether unauthenticated clients can use the port. For the proxy port, checks whether they
+ * can reach endpoints that have no specific access rule.
  */
 export function isOpen(settings: PortSettings, port: (typeof PORTS)[number]): boolean {
   const hasAuth = listPortAuthSettings(settings, port).length > 0
@@ -211,24 +210,23 @@ function* originWarnings(settings: PortSettings): Generator<ExposureWarning> {
     const condition =
       listPortAuthSettings(settings, port).length > 0 ? ' with a token or certificate' : ''
     const text =
-      `* in ${port}.allowed_origins: any web page can ` +
-      `${ANY_ORIGIN_RISKS[port]}${condition}; list ` +
-      'the origins of your own pages instead'
+      `${port}.allowed_origins contains *, so any web page can ` +
+        `${ANY_ORIGIN_RISKS[port]}${condition}; list the origins of your own pages instead`
     yield { text, port, address: formatHostPort(bindAddr) }
   }
 }
 
 /**
- * Warns that a config written for the Go implementation of Piko, where tenants share all endpoints,
- * behaves differently here.
+ * Warns that tenants have separate endpoint namespaces by default. In the Go implementation of Piko
+ * they share all endpoints, so a config written for it behaves differently here.
  */
 function* tenantWarning({ upstream }: PortSettings): Generator<ExposureWarning> {
   if (upstream.tenants.length === 0 || upstream.tenantNamespaces !== undefined) return
   const text =
     'upstream.tenants: each tenant has its own endpoint namespace, so requests that specify ' +
-    'no tenant get 502, whereas the Go Piko routes them; set upstream.tenant_namespaces to ' +
-    'false to share all endpoints as the Go Piko does, or to true to keep them separate and ' +
-    'silence this warning'
+      'no tenant get 502 (the Go implementation of Piko routes them); set ' +
+      'upstream.tenant_namespaces to false to share all endpoints, or to true to keep them ' +
+      'separate and silence this warning'
   yield { text, port: 'upstream', address: formatHostPort(upstream.bindAddr) }
 }
 
@@ -237,17 +235,18 @@ function* gossipWarning(settings: PortSettings): Generator<ExposureWarning> {
   if (secret.isSet || isLoopback(gossip.bindAddr.host)) return
   const address = formatHostPort(gossip.bindAddr)
   const warning = { port: 'gossip', address }
-  const advice = 'set cluster.secret, or a loopback address as cluster.gossip.bind_addr'
+  const advice = 'set cluster.secret, or set cluster.gossip.bind_addr to a loopback address'
   if (gossipBypassesAuth(settings)) {
     const authSettings = listAuthSettings(settings).join(', ')
     const text =
-      `the gossip port, ${address}, is closed to other nodes: without cluster.secret every host ` +
-      `that reaches it would get around ${authSettings}; ${advice}; cluster.insecure opens it`
+      `the gossip port, ${address}, is closed to other nodes: without cluster.secret, any ` +
+        `host that can reach it could bypass ${authSettings}; ${advice}; to open it anyway, ` +
+        'set cluster.insecure'
     yield { ...warning, text }
   } else {
     const text =
-      `the gossip port is open: every host that reaches ${address} (UDP and TCP) can join the ` +
-      `cluster, register upstreams and send requests to every endpoint; ${advice}`
+      `the gossip port is open: any host that can reach ${address} (UDP and TCP) can join ` +
+        `the cluster, register upstreams and send requests to every endpoint; ${advice}`
     yield { ...warning, text }
   }
 }
@@ -257,7 +256,7 @@ function listAuthSettings(settings: PortSettings): string[] {
   return [
     ...PORTS.flatMap((port) => listPortAuthSettings(settings, port)),
     ...(settings.proxy.access.length > 0 ? ['proxy.access'] : []),
-    ...((settings.runtime?.rules.length ?? 0) > 0 ? ['the rules made at run time'] : []),
+    ...((settings.runtime?.rules.length ?? 0) > 0 ? ['the access rules created at runtime'] : []),
   ]
 }
 
@@ -278,7 +277,7 @@ export function listPortAuthSettings(
     ...(isAuthEnabled(auth) ? [`${port}.auth`] : []),
     ...(hasLogin ? ['admin.login'] : []),
     ...(hasTenants ? ['upstream.tenants'] : []),
-    ...(hasRuntimeTenants ? ['the tenants made at run time'] : []),
+    ...(hasRuntimeTenants ? ['the tenants created at runtime'] : []),
     ...(tls.clientCas === '' ? [] : [`${port}.tls.client_cas`]),
   ]
 }

@@ -55,7 +55,10 @@ export class PrimaryParts extends ProcessParts implements PrimaryServices {
   readonly rebalancer: Rebalancer
   readonly features: Features
   readonly admin: AdminServer
-  /** Undefined unless `proxy.redirect_addr` is set. Redirects are too cheap to hand to workers. */
+  /**
+   * The HTTP-to-HTTPS redirect server, if `proxy.redirect_addr` is set. It runs in the primary
+   * process, because a redirect costs less than a handoff to a worker.
+   */
   readonly redirect: LocalServer | undefined
   readonly isIsolated = (): boolean => this.membership.isIsolated
   readonly isUnsynced = (): boolean => this.membership.isUnsynced
@@ -209,6 +212,6 @@ function getReloadFaults(reason: string | undefined): Fault[] {
   if (reason === undefined) return []
   const text = `The previous settings, keys and certificates are still in effect: ${reason}.`
   const remedy =
-    "Before restarting, fix the contents or permissions of the file named in the node's log."
+    'Before restarting the node, fix the contents or permissions of the file named in its log.'
   return [{ code: 'config-not-reloaded', text, remedy }]
 }

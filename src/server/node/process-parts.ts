@@ -89,7 +89,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
   })
   readonly proxy = this.buildProxyPort()
 
-  /** Handlers for the peer changes that affect these components. */
+  /** Callbacks that update these components when cluster membership or a peer's state changes. */
   protected readonly peerHandlers: Omit<MembershipEventsOptions, 'logger'> = {
     table: this.table,
     onEndpointAvailable: (routeKey) => this.router.appeared(routeKey),
@@ -105,7 +105,7 @@ export abstract class ProcessParts extends Routing implements NodeServices {
     )
     for (const tunnel of rejected) tunnel.end()
     if (rejected.length === 0) return
-    const text = 'closed tunnels of endpoints that reject listeners'
+    const text = 'closed tunnels whose endpoints no longer accept listeners'
     logger.child('upstream').info(text, { tunnels: rejected.length })
   })
 
@@ -133,8 +133,8 @@ export abstract class ProcessParts extends Routing implements NodeServices {
     })
     // Advertise each endpoint's local upstream count, and resume requests that are waiting for it.
     registry.watch((routeKey, upstreamCount) => {
-      // Advertise listeners before the endpoint and withdraw them after it, so that the endpoint's
-      // affinity is known for as long as it has upstreams.
+      // Advertise the listeners before the endpoint, and withdraw them after the endpoint. Peers
+      // then know the endpoint's session affinity for as long as it has upstreams.
       const updateAdvertisers = (): void => {
         listenerAdvertiser.update(routeKey)
         tcpAdvertiser.update(routeKey)
@@ -145,8 +145,9 @@ export abstract class ProcessParts extends Routing implements NodeServices {
       if (upstreamCount === 0) updateAdvertisers()
       else router.appeared(routeKey)
     })
-    // Requests may be waiting for their session's listener. Also, one listener's balancing
-    // requirements affect the endpoint's other listeners.
+    // When an endpoint's listeners change, resume sticky requests that are waiting for a specific
+    // listener. Also refresh the load balancing policy, since one listener's requirements affect
+    // the others.
     table.listeners.watch((routeKey) => {
       policies.changed(routeKey)
       listenerAdvertiser.update(routeKey)
@@ -159,7 +160,8 @@ export abstract class ProcessParts extends Routing implements NodeServices {
   }
 
   /**
-   * Returns the node that coordinates conditional writes. Only a primary process writes records.
+   * Returns the id of the node that coordinates conditional record writes. Overridden in the
+   * primary process, since workers never write records.
    */
   protected coordinator(): string {
     return this.nodeId

@@ -99,7 +99,7 @@ export class Routing extends Foundation {
         selector: dialWorker && new WorkerSelector({ registry, table: () => table }),
       },
     })
-    // Temporarily eject a node when the session to it is lost.
+    // When the relay session to a node is lost, temporarily eject that node from load balancing.
     relays.watchLost((id) => table.ejections.recordFailure(id, performance.now()))
     return relays
   }

@@ -12,7 +12,7 @@ function scene() {
   return { world, list }
 }
 
-test('ProblemList: a problem keeps its start time when its description changes', () => {
+test('ProblemList: a problem keeps its original start time when its description changes', () => {
   const { world, list } = scene()
   world.faults = [DISK]
   expect(list.takeChanges()).toEqual({ raised: [{ ...DISK, sinceMs: 1_000 }], cleared: [] })
@@ -35,7 +35,7 @@ test('ProblemList: reading the current problems does not consume pending changes
   expect(list.takeChanges().cleared).toHaveLength(1)
 })
 
-test('ProblemList: summarizes faults beyond the per-code limit without hiding other codes', () => {
+test('ProblemList: summarizes problems beyond the per-code limit without hiding problems with other codes', () => {
   const { world, list } = scene()
   world.faults = rules(FAULTS_PER_CODE_MAX)
   expect(list.current().map(({ subject }) => subject)).toEqual(world.faults.map((f) => f.subject))

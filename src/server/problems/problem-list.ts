@@ -2,10 +2,11 @@
 export const PROBLEM_CODES = {
   uninformed: "The node is serving without having synced the cluster's records.",
   isolated:
-    'Other nodes are alive but no datagrams reach the gossip port, so the node is not ready.',
+    'The node is not ready: other nodes are alive, but no UDP packets are reaching its ' +
+      'gossip port.',
   'invalid-rule': 'A stored access rule is invalid and denies all requests.',
   'port-unavailable':
-    'A TCP port cannot be bound, or a statically configured one denies all clients.',
+    'A TCP port cannot be bound, or a TCP port from the config file is denying all clients.',
   'config-not-reloaded': 'A changed configuration, key or certificate file has not been applied.',
   'disk-unwritable': 'The node cannot write to its `state_dir`.',
   'database-unwritable': 'The `state_url` database is unavailable or is rejecting writes.',
@@ -13,30 +14,33 @@ export const PROBLEM_CODES = {
   minority: 'The node cannot reach a quorum, so it cannot enroll agents.',
   'certificate-expiring': 'A certificate expires soon and has not been renewed.',
   'certificate-expired': 'A certificate has expired, or was revoked and has not been replaced.',
-  'certificate-missing': 'The first automatic certificate for a host name cannot be obtained.',
+  'certificate-missing': 'The first automatic certificate for a host name could not be obtained.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type ProblemCode = keyof typeof PROBLEM_CODES
 
-/** An ongoing error condition that an operator needs to fix. */
+/** An ongoing error condition that an operator needs to fix, as reported by a component. */
 export interface Fault {
   readonly code: ProblemCode
-  /** Distinguishes faults with the same code, for example by certificate name. */
+  /** Distinguishes problems with the same code, for example by certificate name. */
   readonly subject?: string
-  /** A one-sentence description. It may change while the fault is active. */
+  /** A one-sentence description. It may change while the problem is active. */
   readonly text: string
-  /** What the operator can do to fix it. */
+  /** What the operator can do to fix the problem. */
   readonly remedy: string
 }
 
-/** A fault and the time it was first seen (Unix time in ms). */
+/** An active problem and the time it was first seen (Unix time in ms). */
 export interface Problem extends Fault {
   readonly sinceMs: number
 }
 
 /** The serialized form of a problem, used by peers, the doctor, logs and events. */
 export interface ProblemReport {
-  /** A plain string, because a newer node may report codes that this version does not know. */
+  /**
+   * The problem code. Typed as a string because a newer node may report codes that this version
+   * does not know.
+   */
   readonly code: string
   readonly subject: string
   readonly text: string
@@ -55,17 +59,20 @@ export function toProblemReport({
   return { code, subject, text, remedy, since: new Date(sinceMs).toISOString() }
 }
 
-/** Returns a component's current faults. It is called often, so it must not do I/O. */
+/** Returns a component's current problems. It is called often, so it must not do I/O. */
 export type FaultSource = () => readonly Fault[]
 
-/** The limit applies per code, so that a flood of one kind of problem cannot hide others. */
+/**
+ * Maximum number of problems listed per code. This keeps a flood of one kind of problem from hiding
+ * the others.
+ */
 export const FAULTS_PER_CODE_MAX = 20
-/** Problem descriptions are truncated because they may quote errors from other programs. */
+/** Maximum length of a problem description, which may quote errors from other programs. */
 export const TEXT_LENGTH_MAX = 1_000
 
 /**
- * The node's current problems. The list polls its sources: a component raises a problem by
- * returning it and clears it by no longer returning it, so it cannot forget to clear one.
+ * The node's current problems, collected by polling its components. A problem is active for as long
+ * as its component returns it, so components never need to clear problems explicitly.
  */
 export class ProblemList {
   private readonly sources: FaultSource[] = []
@@ -107,7 +114,10 @@ export class ProblemList {
   }
 }
 
-/** Keeps the first faults of each code, and replaces the rest with one entry that counts them. */
+/**
+ * Keeps up to PROBLEMS_PER_CODE_MAX problems per code, and replaces the rest with one entry that
+ * counts them.
+ */
 function limitPerCode(faults: readonly Fault[]): Fault[] {
   return [...new Set(faults.map(({ code }) => code))].flatMap((code) => {
     const sameCode = faults.filter((fault) => fault.code === code)

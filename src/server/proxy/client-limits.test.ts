@@ -43,7 +43,8 @@ test("ClientLimits: limits a client's in-flight requests", () => {
   expect([...noted]).toEqual(['requests_per_address'])
 })
 
-test.each([0, 2 * REQUESTS_MIN])('ClientLimits: %d connections allow more requests', (max) => {
+test.each([0, 2 * REQUESTS_MIN])('ClientLimits: a per-client connection limit of %d raises the in-flight request limit ' +
+  'above its minimum', (max) => {
   const { ask } = limited(max)
   for (let i = 0; i < REQUESTS_MIN; i++) void ask(CLIENT)
   expect(outcomeOf(ask(CLIENT))).toBe('goes on')
@@ -51,9 +52,10 @@ test.each([0, 2 * REQUESTS_MIN])('ClientLimits: %d connections allow more reques
 
 test.each([
   ['bytes', 'a'.repeat(60_000)],
-  ['members', 'a,'.repeat(2_000)],
+  ['list elements', 'a,'.repeat(2_000)],
 ])(
-  'ClientLimits: delays and then rejects heads with many %s, without affecting other requests',
+  'ClientLimits: delays and then rejects requests whose headers have many %s, without ' +
+    'affecting normal requests',
   async (_, value) => {
     const { ask, noted } = limited()
     const asked = Array.from({ length: 500 }, () => ask(CLIENT, value))

@@ -9,30 +9,40 @@ import type { ExceededLimits } from '../limits/exceeded-limits.ts'
 import type { Decision } from '../access/access-control.ts'
 
 /**
- * The lower bound of the limit on concurrent requests per client: as many as the default number of
- * connections per address can carry over HTTP/1.1.
+ * The minimum for the per-client limit on concurrent requests. It equals the default
+ * `max_connections_per_address`, since an HTTP/1.1 connection carries one request at a time.
  */
 export const REQUESTS_MIN = 4_096
 
 /**
- * The processing cost of a request head is measured in bytes. A head up to this cost is never
- * throttled.
+ * Request heads up to this cost are never throttled. The cost is the head's size in bytes plus a
+ * charge per header (see `estimateHeadCost`).
  */
 const ORDINARY_HEAD_BYTES = 8 * 1024
 
-/** The added cost of each header or list element, which a parser allocates as a string. */
+/**
+ * The extra cost, in bytes, of each header, header list item, path segment or query parameter.
+ * Parsers allocate a string for each.
+ */
 const ELEMENT_COST_BYTES = 32
 
-/** Heads below this size are not scanned for list elements. */
+/**
+ * Request heads below this size are charged by size alone, without counting their headers and
+ * parameters.
+ */
 const SCANNED_BYTES_MIN = 2 * 1024
 
 /**
- * The rate limit per client for the cost above ORDINARY_HEAD_BYTES: 2 MiB/s, with a burst of 1 MiB.
+ * The per-client rate limit for oversized request heads: 2 MiB/s, with a burst of 1 MiB. Only the
+ * cost above ORDINARY_HEAD_BYTES counts.
  */
 const COSTLY_BYTES_PER_MS = (2 * 1024 * 1024) / 1_000
 const BURST_MS = 500
 
-/** A request that would have to wait longer than this is rejected after this time. */
+/**
+ * The maximum time that a request is delayed by the rate limit on large heads. A request that would
+ * need longer gets a 429 after this delay.
+ */
 export const HEAD_WAIT_MS_MAX = 2_000
 export const MEMORY_WAIT_MS_MAX = 10_000
 
@@ -47,9 +57,12 @@ const BUFFERS_FULL = { ...requestError(503, 'too many buffered bytes'), headers:
 export interface ClientLimitsOptions {
   readonly budget: Pick<BufferBudget, 'isThrottled'>
   readonly exceeded: Pick<ExceededLimits, 'record'>
-  /** Takes microseconds, so it is called only for a client that has reached a limit. */
+  /**
+   * Whether an address is exempt from per-client limits. The lookup is relatively slow, so it runs
+   * only for clients that have reached a limit.
+   */
   readonly isExempt: (address: string) => boolean
-  /** `proxy.limits.max_connections_per_address`; 0 is no limit. */
+  /** Returns `proxy.limits.max_connections_per_address`. 0 means unlimited. */
   readonly connectionsMax: () => number
 }
 
@@ -69,7 +82,7 @@ export class ClientLimits {
   private readonly options: ClientLimitsOptions
   /** The number of delayed or in-flight requests per client. */
   private readonly counts = new Map<string, number>()
-  /** Each client's token bucket for costly heads, least recently used first. */
+  /** Each client's token bucket for oversized request heads, least recently used first. */
   private readonly buckets = new Map<string, number>()
 
   constructor(options: ClientLimitsOptions) {
@@ -77,8 +90,8 @@ export class ClientLimits {
   }
 
   /**
-   * Calls `decide` once the request is within the limits. The request is counted until the decision
-   * is released.
+   * Calls `decide` once the client is within its limits. The request counts as in flight until
+   * `release` is called on the decision.
    */
   admit(address: string, request: EdgeRequest, decide: () => PendingDecision): PendingDecision {
     const { isExempt, connectionsMax, budget, exceeded } = this.options
@@ -157,8 +170,8 @@ export class ClientLimits {
 }
 
 /**
- * Estimates the processing cost of a head: its decoded size, plus a charge for each element that a
- * parser on some hop may split off.
+ * Estimates the cost of parsing a request head: its decoded size, plus a fixed charge for each
+ * header, header list item, path segment and query parameter.
  */
 function estimateHeadCost({ method, target, headers }: EdgeRequest): number {
   const bytes = requestHeadBytes(method, target, headers)

@@ -61,7 +61,7 @@ export interface DispatchOptions {
   readonly origins: OriginCheck
   readonly slowBodies: SlowBodies
   readonly counters: ConnectionCounters
-  /** Tracks upgraded, TCP and TLS connections, which graceful shutdown treats alike. */
+  /** Tracks long-lived connections (upgraded, TCP and TLS) for graceful shutdown. */
   readonly connections: AbandonedConnections<TrackedConnection>
   readonly openConnections: OpenConnections
   readonly edge: () => EdgeSettings

@@ -41,14 +41,14 @@ test('EndpointMetrics: counts requests by endpoint and status, and errors by rea
   expect(page).toContain('piko_endpoint_request_latency_seconds_bucket{endpoint="a",le="0.01"} 3\n')
 })
 
-test('EndpointMetrics: counts an endpoint as "other" when no slot is free', async () => {
+test('EndpointMetrics: counts an endpoint under the label "other" when the cardinality limit is reached', async () => {
   const { ask, requests } = measured(1)
   ask('a')
   ask('b', 2)
   expect(await requests()).toEqual({ 'a 2xx': 1, 'other 2xx': 2 })
 })
 
-test('EndpointMetrics: a busier endpoint takes the slot of the least busy one', async () => {
+test('EndpointMetrics: at the cardinality limit, a busier endpoint replaces the least busy tracked endpoint', async () => {
   const { ask, requests, text } = measured(2)
   ask('busy', 10)
   ask('idle', 3)
@@ -58,7 +58,7 @@ test('EndpointMetrics: a busier endpoint takes the slot of the least busy one', 
   expect(await text()).not.toContain('idle')
 })
 
-test('EndpointMetrics: an endpoint keeps its slot unless a candidate is busier', async () => {
+test('EndpointMetrics: a tracked endpoint keeps its series unless an untracked endpoint is busier', async () => {
   const { ask, requests } = measured(1)
   ask('a', 5)
   ask('b', 5)
@@ -66,7 +66,7 @@ test('EndpointMetrics: an endpoint keeps its slot unless a candidate is busier',
   expect(await requests()).toEqual({ 'a 2xx': 5, 'other 2xx': 6 })
 })
 
-test('EndpointMetrics: endpoints without an upstream get no slot', async () => {
+test('EndpointMetrics: endpoints without an upstream get no series of their own', async () => {
   const { ask, requests } = measured(10)
   for (let i = 0; i < 100; i++) ask(`made-up-${i}`, 1, { hadUpstream: false, status: 502 })
   expect(await requests()).toEqual({ 'other 5xx': 100 })
@@ -88,7 +88,7 @@ test('EndpointMetrics: replaces at most a tenth of the series per minute under c
   }
 })
 
-test('EndpointMetrics: 0 slots disables the metrics', async () => {
+test('EndpointMetrics: an endpoint limit of 0 disables per-endpoint metrics', async () => {
   const { ask, requests } = measured(0)
   ask('a')
   expect(await requests()).toEqual({})

@@ -13,12 +13,15 @@ const OTHER_LABEL = 'other'
 const RANKING_INTERVAL_MS = 60_000
 
 /**
- * The fraction of slots that may be reassigned per ranking, since each change creates new time
- * series.
+ * The maximum fraction of tracked endpoints that is replaced in one ranking. Each replacement
+ * creates new time series.
  */
 const REPLACED_FRACTION = 0.1
 
-/** How many untracked endpoints are counted between rankings, per slot. */
+/**
+ * Limits how many untracked endpoints have their requests counted between rankings, as a multiple
+ * of the number of tracked endpoints.
+ */
 const CANDIDATES_PER_SLOT = 10
 
 export const STATUS_CLASSES = ['1xx', '2xx', '3xx', '4xx', '5xx'] as const
@@ -84,7 +87,7 @@ export class EndpointMetrics {
   private readonly slotsMax: number
   private readonly slots = new Map<RouteKey, EndpointSeries>()
   private readonly other: EndpointSeries
-  /** Request counts since the last ranking, for endpoints without a slot. */
+  /** Request counts since the last ranking, for endpoints that are not tracked individually. */
   private readonly candidates = new Map<RouteKey, number>()
   private lastRankedMs = 0
 
@@ -141,13 +144,15 @@ export class EndpointMetrics {
     return series
   }
 
-  /** Reassigns the slots of the least busy endpoints to busier ones. */
+  /**
+   * Re-ranks the endpoints, replacing the least busy tracked endpoints with busier untracked ones.
+   */
   private rank(nowMs: number): void {
     this.lastRankedMs = nowMs
     if (this.candidates.size > 0) this.replaceIdlest()
     this.candidates.clear()
-    // Halve the counts instead of resetting them, so that one quiet minute does not cost an
-    // endpoint its slot.
+    // Halve the counts instead of resetting them, so that one quiet minute does not evict an
+    // endpoint.
     for (const series of this.slots.values()) series.recentRequests /= 2
   }
 
@@ -170,7 +175,7 @@ class EndpointSeries {
   private readonly families: Families
   private readonly label: string
   private readonly latency: Histogram
-  /** Indexed by the first digit of the status. */
+  /** Request counters, indexed by the first digit of the status code. */
   private readonly requests: (Counter | undefined)[] = []
   private readonly errors = new Map<ErrorCause, number>()
   private readonly statuses = new StatusCounts()

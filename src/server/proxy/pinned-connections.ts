@@ -30,7 +30,7 @@ interface PinCandidate {
 
 /**
  * Tracks the client connections that have started connection-based authentication (NTLM,
- * Negotiate). Other connections are not stored here, and no id for them is sent to agents.
+ * Negotiate). Only these connections are assigned an id that is sent to agents.
  */
 export class PinnedConnections {
   private readonly connections: BusyConnections
@@ -52,7 +52,10 @@ export class PinnedConnections {
     this.policy = policy
   }
 
-  /** Returns the request's pinning state, which is undefined for nearly all requests. */
+  /**
+   * Returns the request's connection pinning state. Undefined unless connection-based
+   * authentication is in use.
+   */
   forRequest({
     socket,
     mayBind,

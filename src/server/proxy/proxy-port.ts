@@ -187,13 +187,15 @@ export class ProxyPort {
     return connections.requestCount + (passthrough?.connectionCount ?? 0) + tcpPorts.connectionCount
   }
 
-  /** Keeps serving requests, but closes each connection after its response. */
+  /**
+   * Starts draining: requests are still served, but each connection is closed after its response.
+   */
   leave(): void {
     this.isLeaving = true
     this.connections.leave()
   }
 
-  /** Undoes `leave`. */
+  /** Cancels draining: connections are kept alive again. */
   stay(): void {
     this.isLeaving = false
     this.connections.stay()

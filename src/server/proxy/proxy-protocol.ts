@@ -62,7 +62,7 @@ export class ProxyProtocol {
   private refuse(address: string): void {
     this.missingHeaderCounter.inc()
     if (!this.repeats.isNew(address, performance.now())) return
-    this.options.logger.warn('connection without a PROXY header closed', {
+    this.options.logger.warn('closed a connection that did not start with a PROXY header', {
       'client-ip': address,
       setting: 'proxy.proxy_protocol',
     })

@@ -80,8 +80,8 @@ export class RefusedRequests {
   }
 
   /**
-   * Records a malformed or oversized request and returns its reply. Returns undefined if the client
-   * has sent too many of them.
+   * Records a malformed or oversized request and returns its error reply. Returns undefined,
+   * meaning no reply, if the client has sent too many malformed requests.
    */
   malformed({ socket, violation, head }: MalformedRequest): LocalReply | undefined {
     const { exceeded, guard } = this.options
@@ -98,7 +98,7 @@ export class RefusedRequests {
     return guard.recordMalformedHead(socket) ? undefined : reply
   }
 
-  /** Records a head timeout and returns its reply. */
+  /** Records a timeout while reading request headers, and returns the error reply. */
   headTimedOut(socket: Socket): LocalReply {
     const address = peerAddress(socket)
     this.options.exceeded.record('proxy.http.read_header_timeout', address)
@@ -116,12 +116,16 @@ export class RefusedRequests {
       this.options.exceeded.record('proxy.http.max_header_bytes', address)
       this.count(violationResponse(kind).error, address, false)
     } else {
-      // Use a fixed reason for frame errors, since their details may contain numbers.
+      // Use a fixed metric label for frame errors. Their details may contain numbers, which would
+      // increase cardinality.
       this.count(kind === 'malformed' ? detail : 'malformed http/2 frames', address, true)
     }
   }
 
-  /** `shouldLog` is false for exceeded limits, which ExceededLimits already logs. */
+  /**
+   * Counts a rejection and logs it at a limited rate. `shouldLog` is false for limit violations,
+   * which ExceededLimits already logs.
+   */
   private count(reason: string, address: string, shouldLog: boolean): void {
     const counter = this.counters.with(reason)
     counter.inc()

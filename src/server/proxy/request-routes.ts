@@ -18,7 +18,9 @@ type AllowedDecision = Extract<Decision, { readonly check: unknown }>
 type RouteSettings = Pick<ProxyConfig, 'forwarded'>
 
 export interface RequestRoutesOptions {
-  /** The proxy port's own scheme. */
+  /**
+   * The scheme that the proxy port itself serves, regardless of any load balancer in front of it.
+   */
   readonly scheme: 'http' | 'https'
   readonly proxies: TrustedProxies
   readonly pins: PinnedConnections
@@ -98,8 +100,8 @@ export class RequestRoutes {
 }
 
 /**
- * Builds the forwarded hosts and prefix. Only clients trusted with the other X-Forwarded-* headers
- * may supply a host or an outer prefix.
+ * Determines the original host and path prefix to report to the service. X-Forwarded-Host and
+ * X-Forwarded-Prefix are honoured only from trusted clients.
  */
 function buildForwardedUrl(
   { host, headers }: EdgeRequest,

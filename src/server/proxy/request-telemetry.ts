@@ -13,7 +13,7 @@ import { EndpointMetrics, StatusCounts, type TrafficTotals } from './endpoint-me
 
 /** A request's byte counts and duration so far, as reported in the access log. */
 export interface RequestUsage {
-  /** Includes the request head. */
+  /** The request size, including the request line and headers. */
   readonly requestBytes: number
   readonly responseBytes: number
   readonly durationMs: number
@@ -22,8 +22,8 @@ export interface RequestUsage {
 /** Lets a feature observe the proxy port's requests and connections. */
 export interface RequestWatcher {
   /**
-   * No callback runs while this is false. It is a plain property rather than a getter because every
-   * request reads it.
+   * Whether the watcher is enabled. Its callbacks are skipped while this is false. This is a plain
+   * property rather than a getter because it is read on every request.
    */
   readonly isActive: boolean
   /** Called when a request or connection has finished. */
@@ -80,7 +80,7 @@ export class RequestTelemetry implements RequestObserver {
     this.watchers.push(watcher)
   }
 
-  /** Applies to requests that finish from now on. */
+  /** Updates the access log settings. They apply to requests that finish from now on. */
   configure(accessLog: AccessLogOptions): void {
     this.accessLog.configure(accessLog)
   }

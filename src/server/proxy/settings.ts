@@ -27,7 +27,10 @@ import {
 import { proxyLoginSection } from '../access/login-settings.ts'
 import { tcpPortRangeSetting, tcpPortsSetting } from './tcp-port-settings.ts'
 
-/** The number of headers that agents accept in a head, minus those that Piko adds. */
+/**
+ * The maximum number of client request headers: the agents' limit, minus room for the headers that
+ * Piko adds.
+ */
 const REQUEST_HEADERS_MAX = FIELDS_MAX - 10
 
 export const proxySection = section(
@@ -81,8 +84,8 @@ export const proxySection = section(
       reload: true,
       help:
         'Addresses or CIDR ranges (10.0.0.0/8) of the load balancers in front of Piko. Their ' +
-        'client identity headers (X-Forwarded-*, X-Real-IP, Forwarded, …) are passed to ' +
-        'services; see forwarded.',
+          'client identity headers (X-Forwarded-*, X-Real-IP, Forwarded, …) are passed to ' +
+          'services. See also proxy.forwarded.',
     }),
     trustedHops: trustedHopsField,
     proxyProtocol: flag({
@@ -140,7 +143,7 @@ export const proxySection = section(
       { tls: clientTlsSection('a forward auth server') },
       {
         reload: true,
-        help: 'Settings for connections to the forward_url of every rule that allows forward.',
+        help: 'Settings for connections to forward auth servers (the forward_url of access rules).',
       },
     ),
     errorDetail: flag({
@@ -179,9 +182,9 @@ export const proxySection = section(
         default: '30s',
         reload: true,
         help:
-          'How long a client may pause while sending a request body, before the response has ' +
-          'started. It then gets a 408. Time spent waiting for the upstream to read does not ' +
-          'count. 0 disables the timeout.',
+          'Idle timeout while reading a request body, until the response starts. A client ' +
+            'that exceeds it gets a 408. Time spent waiting for the upstream to read does not ' +
+            'count. 0 disables the timeout.',
       }),
       readHeaderTimeoutMs: duration({
         default: '10s',
@@ -201,9 +204,9 @@ export const proxySection = section(
         default: '10s',
         reload: true,
         help:
-          'How long to keep a connection without response data after the client has ' +
-          'half-closed it. The client is then treated as disconnected, since a half-close ' +
-          'can look the same as a full close. 0 disables the timeout.',
+          'Idle timeout for a response after the client has half-closed its connection. The ' +
+            'client is then treated as disconnected, since a half-close can look the same as a ' +
+            'full close. 0 disables the timeout.',
       }),
       idleTimeoutMs: duration({
         default: '5m',
@@ -279,10 +282,10 @@ export const proxySection = section(
       yield* findConflictingHostRules(hosts)
       if (!isAuthEnabled(auth)) yield* findTokenRulesWithoutKeys(access)
       if (links && !isAuthEnabled(auth)) {
-        yield { at: 'links', text: 'links: missing keys in proxy.auth to verify them with' }
+        yield { at: 'links', text: 'links: share links are enabled, but proxy.auth has no keys to verify them' }
       }
       if (proxyProtocol && trustedProxies.length === 0) {
-        yield { at: 'proxyProtocol', text: 'proxy protocol: missing trusted proxies' }
+        yield { at: 'proxyProtocol', text: 'proxy protocol: proxy_protocol is enabled, but trusted_proxies is empty' }
       }
       if (tls.passthrough === 'on' && isAuthEnabled(auth)) {
         yield { at: 'tls', text: `tls: ${passthroughAuthError('tokens')}` }

@@ -4,12 +4,12 @@ import { address, text } from '../../config/schema/text-fields.ts'
 import { endpointIdError } from '../../net/endpoint-id.ts'
 import { cidrList } from '../../net/limits/settings.ts'
 
-/** The maximum number of ports in the range. */
+/** The maximum number of ports in `proxy.tcp_port_range`. */
 export const RANGE_SIZE_MAX = 10_000
 
 /**
- * The limit on configured ports, and on simultaneously open ports in the range. Each uses a file
- * descriptor.
+ * The maximum number of ports in `proxy.tcp_ports`, and of ports open at once in
+ * `proxy.tcp_port_range`. Each port uses a file descriptor.
  */
 export const TCP_PORTS_MAX = 1_000
 
@@ -38,17 +38,17 @@ const portSection = section(
   },
 )
 
-/** `proxy.tcp_ports` */
+/** The `proxy.tcp_ports` setting. */
 export const tcpPortsSetting = items(portSection, {
   ifEmpty: 'harmless',
   reload: true,
   called: { noun: 'endpoint', by: 'endpoint' },
   help:
     'TCP ports that each forward to one endpoint, for clients such as ssh and psql. If the ' +
-    'endpoint requires a token, the port must set networks or public.',
+      'endpoint requires a token, the port must set "networks" or "public".',
 })
 
-/** `proxy.tcp_port_range` */
+/** The `proxy.tcp_port_range` setting. */
 export const tcpPortRangeSetting = text({
   ifEmpty: 'harmless',
   reload: true,
@@ -82,11 +82,12 @@ export function* validateTcpPorts(
   tenants: readonly { readonly id: string }[],
 ): Generator<Diagnostic> {
   if (tcpPorts.length > TCP_PORTS_MAX) {
-    yield { at: 'proxy', text: `tcp_ports has more than ${TCP_PORTS_MAX} ports` }
+    yield { at: 'proxy', text: `tcp_ports must have at most ${TCP_PORTS_MAX} ports` }
   }
   for (const { endpoint, tenant } of tcpPorts) {
     if (tenant === '' || tenants.some(({ id }) => id === tenant)) continue
-    const message = `tcp_ports: the tenant ${tenant} of ${endpoint} is not in upstream.tenants`
+    const message = `tcp_ports: the port for ${endpoint} refers to the tenant ${tenant}, which is not in ` +
+      'upstream.tenants'
     yield { at: 'proxy', text: message }
   }
 }

@@ -42,13 +42,16 @@ interface PortListener {
 const OUTSIDE_RANGE = "it is outside this node's proxy.tcp_port_range"
 
 /**
- * A node's TCP ports: those in the config file, and those that operators have opened in the range.
- * Every process knows them by the same names. Only the primary process listens. It hands each
- * connection to a worker along with the port's name.
+ * A node's TCP ports: those in the config file, and those opened at run time from
+ * `proxy.tcp_port_range`. Only the primary process listens. It hands each connection to a worker
+ * along with the port's name, which is the same in all processes.
  */
 export class TcpPorts {
   private readonly options: TcpPortsOptions
-  /** Ports in the range bind to the proxy port's host, which cannot change on reload. */
+  /**
+   * The bind host for ports opened at run time. It is the proxy port's host, and cannot change on
+   * reload.
+   */
   private readonly host: string
   private range = ''
   /**
@@ -57,15 +60,15 @@ export class TcpPorts {
    */
   private requiresClientCerts = false
   /**
-   * The configured ports, keyed by address and endpoint, so that an open connection never carries
-   * over when its port is reassigned to another endpoint.
+   * The ports from the config file. The key includes the endpoint, so reassigning a port to another
+   * endpoint closes its open connections.
    */
   private fixed = new Map<string, TcpPort & { readonly address: HostPort }>()
   /** The ports opened at run time, by port number. */
   private readonly opened = new Map<string, TcpPort>()
   private readonly listeners = new Map<string, PortListener>()
   private readonly sockets = new Set<Socket>()
-  /** Set while listening. */
+  /** The reconciliation timer. Defined only while listening. */
   private timer: NodeJS.Timeout | undefined
   private readonly scheduleReconcile = oncePerMicrotask(() => this.reconcile())
 
@@ -91,7 +94,7 @@ export class TcpPorts {
     this.changed()
   }
 
-  /** Opens a port in the range, or closes it if `port` is undefined. */
+  /** Opens a port from `proxy.tcp_port_range`, or closes it if `port` is undefined. */
   set(number: number, port: TcpPort | undefined): void {
     if (port === undefined) this.opened.delete(String(number))
     else this.opened.set(String(number), port)
@@ -115,13 +118,13 @@ export class TcpPorts {
     return [...fixed, ...opened].toSorted((a, b) => a.number - b.number)
   }
 
-  /** Starts listening. A port that fails to bind gets a `failure` and is retried. */
+  /** Starts listening. If a port fails to bind, the error is recorded and binding is retried. */
   async listen(): Promise<void> {
     this.timer = setInterval(() => this.reconcile(), RECONCILE_INTERVAL_MS).unref()
     await this.settled()
   }
 
-  /** Resolves once every port is listening or has a `failure`. */
+  /** Resolves once every port is listening or has failed to bind. */
   async settled(): Promise<void> {
     this.reconcile()
     await Promise.all(
@@ -166,8 +169,8 @@ export class TcpPorts {
   }
 
   /**
-   * Reconciles the listening sockets with the ports. Closes first, because a new port may reuse an
-   * old address.
+   * Opens and closes listening sockets to match the configured ports. Sockets are closed first,
+   * because a new port may reuse an old address.
    */
   private reconcile(): void {
     if (this.timer === undefined) return

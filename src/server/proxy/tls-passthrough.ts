@@ -36,7 +36,8 @@ const UNKNOWN_NAME: LocalReply = {
 export class TlsPassthrough {
   private readonly options: TlsPassthroughOptions
   /**
-   * The open sockets. Includes some with a slow ClientHello that have since moved on to the server.
+   * The sockets to close on shutdown. This also includes sockets whose ClientHello arrived slowly
+   * and that were then passed on to the port's server.
    */
   private readonly sockets = new Set<Socket>()
   /** The number of passthrough connections, including those still waiting for an upstream. */

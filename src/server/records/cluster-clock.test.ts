@@ -46,8 +46,7 @@ test.each([
   { aheads: [0, 2 * MINUTE_MS], faults: [1, 1], takes: [true, true] },
   { aheads: [0, YEARS_MS], faults: [1, 1], takes: [false, false] },
 ])(
-  'ClusterClock: with clock offsets $aheads, whether each node accepts time-dependent writes ' +
-    'is $takes',
+  'ClusterClock: with the clock offsets $aheads, the nodes accept time-dependent writes: $takes',
   async (row) => {
     const { nodes } = await clusterWith(...row.aheads)
     expect(nodes.map((node) => node.faults().length)).toEqual(row.faults)
@@ -81,7 +80,7 @@ test('ClusterClock: accepts writes right after all clocks were changed by the sa
   expect(await takesTimed(nodes[0])).toBe(true)
 })
 
-test('ClusterClock: ignores the clock of a node that is gone', async () => {
+test('ClusterClock: ignores the clock of a node that is no longer in the cluster', async () => {
   const { cluster, nodes } = await clusterWith(0, YEARS_MS)
   cluster.cut('n1')
   passTime(31_000)

@@ -14,7 +14,10 @@ const SEVERE_SKEW_MS = 300_000
 const COMPARE_INTERVAL_MS = 5_000
 /** How long a clock sample stays valid, so that a node that is gone eventually stops counting. */
 const SAMPLE_TTL_MS = 30_000
-/** How many peers to sample. A majority of the sample very likely reflects the whole cluster. */
+/**
+ * The maximum number of peers whose clocks are sampled. The majority of this sample very likely
+ * matches the majority of the cluster.
+ */
 const PEERS_MAX = 6
 
 const READ_CLOCK = defineCall<null, number>({ name: 'clock', parse: noBody, merge: 'primary' })
@@ -34,14 +37,20 @@ interface ClockSample {
 
 /** The cluster's estimate of the current time. Timestamps are Unix time in ms. */
 export interface ClusterTime {
-  /** The bounds of the true time. They are equal unless no majority of clocks agrees. */
+  /**
+   * The lower and upper bounds of the estimated time. They are equal if a majority of the clocks
+   * agree.
+   */
   readonly earliestMs: number
   readonly latestMs: number
   /** How far the local clock is ahead of the median of the other clocks, or 0 if there are none. */
   readonly offsetMs: number
   /**
-   * `disputed`: no majority agrees with the local clock. `far-off`: in addition, the local clock is
-   * considered to be the badly skewed one.
+   * The state of the local clock:
+   *
+   * - `agreed`: a majority of the clocks agree with it.
+   * - `disputed`: no majority agrees with it.
+   * - `far-off`: no majority agrees with it, and it is considered severely skewed.
    */
   readonly status: 'agreed' | 'disputed' | 'far-off'
 }
@@ -61,7 +70,7 @@ export class ClusterClock {
   private readonly options: ClusterClockOptions
   /** The latest sample from each clock, by source name: `node a`, `the database`. */
   private readonly samples = new Map<string, ClockSample>()
-  /** A sample of the local clock from when a majority last agreed with it. */
+  /** The local clock reading from the last time that it agreed with the majority. */
   private lastAgreedSample: ClockSample | undefined
   private lastComparison = { atMs: Number.NEGATIVE_INFINITY, ids: '' }
 
@@ -101,8 +110,8 @@ export class ClusterClock {
   }
 
   /**
-   * Like `read`, but takes fresh samples before reporting skew, since a clock may have just been
-   * set.
+   * Returns the cluster time. If the local clock appears skewed, resamples the peers first, since a
+   * clock may have just been corrected.
    */
   async check(): Promise<ClusterTime> {
     if (this.read().status !== 'agreed') await this.compare()
@@ -130,7 +139,7 @@ export class ClusterClock {
     return { ...span, offsetMs, status: isSevere ? 'far-off' : 'disputed' }
   }
 
-  /** Describes the local clock's skew, or is undefined if a majority agrees with it. */
+  /** The `clock-skew` problem, or undefined if the local clock agrees with the majority. */
   get fault(): Fault | undefined {
     const { status, offsetMs } = this.read()
     if (status === 'agreed') return undefined
@@ -165,7 +174,7 @@ export class ClusterClock {
   /** The clock skew warnings to include in the response to a time-dependent write. */
   get skewWarnings(): Pick<WriteResult, 'warnings'> {
     const { fault } = this
-    return fault ? { warnings: [`${fault.text}, so the times of this change may be wrong`] } : {}
+    return fault ? { warnings: [`${fault.text}, so the timestamps of this change may be wrong`] } : {}
   }
 
   private sampleLocalClock(): ClockSample {
@@ -181,8 +190,8 @@ export class ClusterClock {
   }
 
   /**
-   * Returns the peers that follow this node in ID order, so that every node is sampled equally
-   * often.
+   * Selects the peers whose clocks to sample: the next nodes in a ring ordered by ID. This spreads
+   * the sampling load evenly.
    */
   private selectPeerIds(): string[] {
     const { nodeId } = this.options

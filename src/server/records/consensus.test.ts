@@ -16,7 +16,7 @@ const take = async (node, owner) =>
   node.compareAndSet(TENANT, 'name', (held) => (held ? undefined : { value: { owner } }))
 
 /** Calls `step` before a node accepts its next proposal that has records. */
-function beforeAccepting({ majority: { voter } }, step) {
+function beforeAccepting({ consensus: { voter } }, step) {
   const accept = voter.accept.bind(voter)
   voter.accept = async (decision, after) => {
     if (decision.records.length > 0) {
@@ -39,7 +39,7 @@ test('Consensus: a write accepted by only a minority is not applied on any node'
   expect(a.get(TENANT, 'name').value).toEqual({ owner: 'b' })
 })
 
-test('Consensus: the next proposer completes a committed write that was never pushed', async () => {
+test('Consensus: the next proposer finishes a write that was committed but never broadcast', async () => {
   const { cluster, nodes } = await members()
   const [a, b, c] = nodes
   cluster.cut('c')

@@ -17,13 +17,14 @@ import {
 } from './voter.ts'
 
 /**
- * Longer than the default RPC timeout, because a voter may have to pull records before it accepts.
+ * The timeout for Paxos accept requests. It is longer than the default RPC timeout, because a voter
+ * may have to catch up on records first.
  */
 const ACCEPT_TIMEOUT_MS = 5_000
 
 /**
- * Asks a voter for its state. With a ballot (`stamp`) this is the Paxos prepare request: the voter
- * first promises to reject lower ballots.
+ * The RPC that reads a voter's state. With a ballot (`stamp`), it is the Paxos prepare request, and
+ * the voter also promises to reject lower ballots.
  */
 const POLL_CALL = defineCall<{ readonly stamp?: Ballot | undefined }, Vote>({
   name: 'majority.poll',
@@ -76,26 +77,33 @@ interface Round {
 }
 
 /**
- * Reaches consensus among the voting members on writes that must happen only once. It is a Paxos
- * variant that replicates a single value, the latest proposal. There is no log: the records are the
- * state, and a node that has missed a commit pulls them.
+ * Runs Paxos among the voting members, for writes that must take effect only once. It replicates a
+ * single value, the latest proposal, instead of a log. A node that has missed a commit catches up
+ * by pulling the records from a peer.
  *
  *     poll ─▶ quorum? ─▶ prepare ─▶ pull ─▶ re-propose the last value ─▶ accept ─▶ apply
  *                        └── only if another node has proposed since ──┘
  *
- * Guarantees: commits are totally ordered, and each proposal is built from the records of all
- * earlier commits. Its records take effect only once a quorum has persisted it, so nothing is ever
- * rolled back. This holds under any partition, crash or clock skew, because only votes count, never
- * gossip or time. A proposal that fails after the accept phase has begun may still be completed by
- * the next proposer. Membership changes also go through consensus, so a minority cannot change the
- * voter set.
+ * Guarantees:
  *
- * The guarantees do not hold where the nodes lack the information to uphold them: while a node
- * before 0.4.0 is the coordinator, after `removeAbsentMembers` on one side of a partition, after a
- * `state_dir` was rolled back to an older copy or most of them were lost, and for a node with an
- * empty `state_dir` that finds no trace of its cluster.
+ * - Commits are totally ordered, and each proposal is built from the records of all earlier
+ *   commits.
+ * - A proposal's records take effect only after a quorum has persisted the proposal, so nothing is
+ *   ever rolled back.
+ * - Membership changes also go through consensus, so a minority cannot change the voter set.
  *
- * A node that has never had a peer skips consensus and stores nothing.
+ * These hold under any partition, crash or clock skew, because they depend only on votes, not on
+ * gossip or time. A proposal that fails during the accept phase may still be committed by the next
+ * proposer.
+ *
+ * The guarantees do not hold:
+ *
+ * - while the coordinator runs a release before 0.4.0
+ * - after `removeAbsentMembers` on one side of a partition
+ * - after a `state_dir` was restored from an older copy, or most of them were lost
+ * - on a node with an empty `state_dir` that cannot discover its cluster
+ *
+ * A node that has never had a peer skips consensus and persists no voter state.
  */
 export class Consensus {
   readonly voter: Voter
@@ -106,21 +114,25 @@ export class Consensus {
   /** The most recent poll result, or undefined before the first poll. */
   lastPoll: PollResult | undefined
   isStopping = false
-  /** See `Vote.isInDoubt`. */
+  /** Whether the cluster may contain nodes that this node has not discovered. */
   isInDoubt = (): boolean => false
   private readonly options: ConsensusOptions
   private readonly rounds = new SerialQueue()
-  /** The last proposal that this process committed, as long as it knows of no later one. */
+  /**
+   * The last proposal that this process committed as the proposer. Cleared when a new prepare or
+   * accept phase starts.
+   */
   private lastCommitted: Proposal | undefined
-  /** The highest term that this process has used. */
+  /** The highest Paxos term that this process has used as a proposer. */
   private term = 0
   /**
-   * The voter set as last observed. Until a first proposal is committed, all of them must respond.
+   * The last known voter set. Bootstrapping consensus requires a response from all of these nodes.
    */
   private knownMembers: readonly string[] = []
   private isJoining = true
   /**
-   * The nodes that did not respond to their last poll. The next proposal does not wait for them.
+   * The IDs of voters that did not respond to the last poll. They are skipped when starting the
+   * next proposal, to avoid waiting for a timeout.
    */
   private readonly unresponsive = new Set<string>()
 
@@ -130,14 +142,14 @@ export class Consensus {
   }
 
   /**
-   * The ballot of this node's last commit. The node has the records of that and all earlier
-   * commits.
+   * The ballot of the last proposal that this node committed. This node has applied that commit and
+   * all earlier ones.
    */
   get stamp(): Ballot | undefined {
     return this.lastCommitted?.stamp
   }
 
-  /** The voting members, as far as this node knows. */
+  /** The IDs of the voting members, according to the latest proposal that this node has seen. */
   get members(): readonly string[] {
     const latest = findLatestProposal([this.voter.persistedState.accepted, this.lastPoll?.latest])
     return (
@@ -160,7 +172,7 @@ export class Consensus {
     return [this.options.nodeId, ...capable.map(({ id }) => id)]
   }
 
-  /** Asks the voters for their state without changing it. Never rejects. */
+  /** Reads the state of the voters, without requesting a promise. Never rejects. */
   async poll(ids = this.voters()): Promise<PollResult> {
     if (this.isJoining && this.options.replica.hasFinishedStartup) this.recordStartupPeers()
     const answers = await this.requestVotes(ids, undefined)
@@ -173,9 +185,12 @@ export class Consensus {
   }
 
   /**
-   * Calls `draft` once this node has the records of all earlier commits, and resolves with the
-   * drafted versions once they are committed and applied locally. Rejects with a RecordError:
-   * `minority` means that nothing was committed, and `not-confirmed` that the outcome is unknown.
+   * Commits a write through consensus. `draft` builds the record versions, and is called after this
+   * node has caught up with all earlier commits. Resolves with those versions once they are
+   * committed and applied locally.
+   *
+   * Rejects with a RecordError: `minority` means that there was no quorum and nothing was
+   * committed, and `not-confirmed` means that the outcome is unknown.
    */
   async commit(draft: () => readonly SharedRecord[]): Promise<readonly SharedRecord[]> {
     return this.rounds.run(async () => {
@@ -200,7 +215,10 @@ export class Consensus {
     })
   }
 
-  /** Makes the responding nodes the only members, even if they are not a quorum. */
+  /**
+   * Removes the unresponsive members from the voter set and returns their IDs. The change is forced
+   * if there is no quorum.
+   */
   async removeAbsentMembers(): Promise<readonly string[]> {
     return this.rounds.run(async () => {
       const poll = await this.poll()
@@ -213,8 +231,8 @@ export class Consensus {
   }
 
   /**
-   * Records the peers seen during startup, so that this node never bootstraps a voter set without
-   * them.
+   * Adds the peers discovered during startup to the initial voter set. This prevents the node from
+   * bootstrapping a separate cluster without them.
    */
   private recordStartupPeers(): void {
     const getPeers = this.getPeers().flatMap((node) => (supportsVoting(node) ? node.id : []))
@@ -228,8 +246,8 @@ export class Consensus {
   }
 
   /**
-   * Starts a round, running the prepare phase if needed. Returns undefined on a node that has
-   * always been alone.
+   * Starts a Paxos round, running the prepare phase unless this node is still the proposer. Returns
+   * undefined in a single-node cluster, which skips consensus.
    */
   private async beginRound(poll: PollResult): Promise<Round | undefined> {
     if (!poll.hasQuorum) throw createNoQuorumError(poll)
@@ -244,9 +262,9 @@ export class Consensus {
   }
 
   /**
-   * Runs Paxos phase 1. It fences off the previous proposer and completes its last proposal, which
-   * may or may not have reached a quorum. If `forcedMembers` is given, it becomes the new voter
-   * set.
+   * Runs Paxos phase 1 (prepare). This fences off the previous proposer and re-proposes the last
+   * accepted value, which may or may not have been committed. If `forcedMembers` is given, it
+   * replaces the voter set.
    */
   private async prepare(
     { votes: polledVotes }: PollResult,
@@ -254,9 +272,9 @@ export class Consensus {
   ): Promise<Round> {
     const { nodeId, nowMs, replicator } = this.options
     this.lastCommitted = undefined
-    // Terms start from the wall clock only to make it likely that a rebuilt cluster outranks a node
-    // of the old one. Safety does not depend on it.
-    const terms = polledVotes.map(({ promised: promises }) => promises?.term ?? 0)
+    // Seed the term from the wall clock, so that a rebuilt cluster is likely to have higher ballots
+    // than a leftover node from the old cluster. Safety does not depend on the clock.
+    const terms = polledVotes.map(({ promised }) => promised?.term ?? 0)
     this.term = Math.max(Math.floor(nowMs()) - 1, this.term, ...terms) + 1
     const stamp = { term: this.term, nodeId, count: 0 }
     const promises = await this.requestVotes(getNodeIds(polledVotes), stamp)
@@ -278,8 +296,8 @@ export class Consensus {
   }
 
   /**
-   * Changes the voter set by joint consensus, in two proposals. The first needs a quorum of both
-   * the old and the new set.
+   * Changes the voter set using joint consensus. The first of the two proposals needs a quorum in
+   * both the old and the new voter set.
    */
   private async changeMembers(
     poll: PollResult,
@@ -288,8 +306,8 @@ export class Consensus {
     const initialRound = await this.beginRound(poll)
     if (initialRound === undefined) return
     const former = initialRound.last.members
-    // Add a node only after it has accepted a proposal. A node that cannot accept would block the
-    // next one.
+    // Commit a no-op first, and add only the nodes that accept it. A new voter that cannot accept
+    // proposals could block the quorum.
     const round = await this.propose(initialRound, { members: former, records: [] })
     const acceptedIds = getNodeIds(round.votes)
     const isEligible = (vote: Vote) =>
@@ -300,7 +318,10 @@ export class Consensus {
     await this.propose(joint, { members, records: [] })
   }
 
-  /** Runs Paxos phase 2. Resolves once a quorum has accepted the proposal that follows `last`. */
+  /**
+   * Runs Paxos phase 2 (accept) with the next ballot. Resolves once a quorum has accepted the
+   * proposal.
+   */
   private async propose({ votes: participants, last }: Round, content: Omit<Proposal, 'stamp'>) {
     const { nodeId, calls } = this.options
     const decision = { ...content, stamp: { ...last.stamp, count: last.stamp.count + 1 } }
@@ -336,8 +357,9 @@ export class Consensus {
   }
 
   /**
-   * Nodes before 0.4.0 do not vote. While any are present, their rule must hold too: gossip must
-   * report a majority of nodes as reachable.
+   * Checks the quorum rule of releases before 0.4.0, which do not vote: gossip must report a
+   * majority of the nodes as reachable. The rule applies only while the cluster contains such
+   * nodes.
    */
   private hasLegacyQuorum(): boolean {
     const getPeers = this.getPeers()
@@ -353,8 +375,8 @@ export class Consensus {
   }
 
   /**
-   * Builds this node's vote. Only a prepare response needs all records of the accepted proposal, so
-   * other responses truncate them.
+   * Builds this node's response to a poll, prepare or accept request. Only a prepare response
+   * includes all records of the accepted proposal; other responses include at most one.
    */
   private async vote(stamp: Ballot | undefined): Promise<Vote> {
     const { voter, options } = this
@@ -375,9 +397,9 @@ export class Consensus {
 }
 
 /**
- * Whether the voter set needs to change or a voter is missing the latest proposal. A proposal with
- * records must also be followed by an empty one, or a proposer that takes over months later would
- * apply those records again.
+ * Whether the voter set needs to change or a voter is missing the latest proposal. Also true if the
+ * latest proposal contains records: it must be followed by a no-op, or a future proposer would
+ * apply those records again, possibly months later.
  */
 export function needsReconcile(poll: PollResult): boolean {
   const { votes: answers, latest, members, hasQuorum } = poll
@@ -388,7 +410,7 @@ export function needsReconcile(poll: PollResult): boolean {
   return answers.some(isLagging) || !areEqual(computeNextMembers(members, answers), members)
 }
 
-/** Whether a node's release takes part in consensus. */
+/** Whether the node runs a release that supports consensus. */
 export function supportsVoting({ features }: ClusterNode): boolean {
   return features.has('votes')
 }

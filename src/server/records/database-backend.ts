@@ -17,7 +17,7 @@ import { type Cursor, type RecordTable, NO_CURSOR, ROWS_MAX } from './record-tab
 import { type RecordId, type SharedRecord, formatRecordId, isNewerThan } from './record.ts'
 import type { Replica } from './replica.ts'
 
-/** The delay between sync rounds while the database is up, and while it is down. */
+/** The delay between sync rounds while the database is up. RETRY_MS applies while it is down. */
 const POLL_INTERVAL_MS = 250
 const RETRY_MS = 1_000
 /** How often the node checks that the database is writable, while it is healthy. */
@@ -25,7 +25,10 @@ const PROBE_INTERVAL_MS = 10_000
 /** The maximum number of attempts for a write that keeps conflicting with other nodes. */
 const WRITE_ATTEMPTS_MAX = 20
 
-/** A version counts as newly written for this long. Older versions may come from a restore. */
+/**
+ * The maximum age of a write for it to trigger the unknown writer warning. Older writes may come
+ * from a restored backup.
+ */
 const FRESH_MS = 10_000
 
 interface DatabaseBackendOptions extends Pick<ReplicationOptions, 'nodeId' | 'nodes'> {
@@ -61,22 +64,22 @@ export class DatabaseBackend implements RecordBackend {
   readonly handlers = []
   /** Whether the node has read the whole table at least once. */
   hasRead = false
-  /** Whether some node has uploaded all its records, so the table is complete. */
+  /** Whether the table has been populated: at least one node has uploaded all of its records. */
   isPopulated = false
   /** Whether the last sync round succeeded. */
   isUp = false
   private readonly options: DatabaseBackendOptions
   private cursor: Cursor = NO_CURSOR
   /**
-   * The records whose current version this node has not yet seen in the table, by ID. `hasRow` is
-   * set if the table is known to have an older version.
+   * The records whose latest local version has not been seen in the database yet, by ID. `hasRow`
+   * is set if the database is known to have an older version.
    */
   private readonly unconfirmed = new Map<string, RecordId & { readonly hasRow?: boolean }>()
   private state: 'reading' | 'uploading' | 'closed' = 'reading'
   private readonly queue = new SerialQueue()
   /**
-   * The error from the last failed operation, until a sync round succeeds. Meanwhile writes fail
-   * fast instead of queuing up and timing out one by one.
+   * The last database error, cleared by the next successful sync round. While it is set, writes
+   * fail fast instead of queuing up and timing out one by one.
    */
   private failure: Error | undefined
   private loggedReason: string | undefined
@@ -99,7 +102,10 @@ export class DatabaseBackend implements RecordBackend {
       : toDatabaseFault(failure, options.table.location)
   }
 
-  /** Records that the node has new versions of these records, from any source. */
+  /**
+   * Marks changed records as not yet stored in the database, so that a sync round uploads them if
+   * needed.
+   */
   markUnconfirmed(records: readonly RecordId[]): void {
     for (const record of records) this.unconfirmed.set(formatRecordId(record), record)
   }
@@ -180,8 +186,9 @@ export class DatabaseBackend implements RecordBackend {
   }
 
   /**
-   * Checks that the database is writable, and resolves with the error if it is not. Writes are
-   * still attempted after a failed probe, because a revocation may fit on a nearly full disk.
+   * Runs a health check and resolves with the error if the database is not writable. A failed check
+   * does not block writes, because a small write such as a revocation may still fit on a nearly
+   * full disk.
    */
   private async probe(): Promise<Error | undefined> {
     const { logger, table } = this.options
@@ -206,7 +213,7 @@ export class DatabaseBackend implements RecordBackend {
       // Queue each batch separately, so that writes can interleave with a long upload.
       while (await this.runSerially(async () => this.readAndUpload()));
       this.failure = undefined
-      if (!this.isUp) logger.info('database in use', { database: table.location })
+      if (!this.isUp) logger.info('connected to the database', { database: table.location })
       this.isUp = true
       this.loggedReason = undefined
     } catch (error) {
@@ -247,7 +254,7 @@ export class DatabaseBackend implements RecordBackend {
         this.cursor,
         replica.parse,
       )
-      // The table may have lost commits, so every record has to be confirmed again.
+      // The database may have lost commits, so check every local record against it again.
       if (isReset) this.markUnconfirmed([...replica.set.all()])
       this.warnOnUnknownWriter(records, nowMs)
       void replica.merge(records, false)
@@ -263,8 +270,8 @@ export class DatabaseBackend implements RecordBackend {
       this.hasRead = true
       this.isPopulated = Number.isFinite(cursor.sinceMs)
       replica.clock.recordSample('the database', nowMs)
-      // Rows purged while this node was absent do not appear as changes, so re-read the whole
-      // table.
+      // This node was out of sync for longer than the tombstone TTL. Purged rows do not appear as
+      // changes, so re-read the whole table.
       if (!isFullRead && isWitness(cursor, replica.history.current)) {
         this.cursor = NO_CURSOR
         continue
@@ -275,8 +282,9 @@ export class DatabaseBackend implements RecordBackend {
   }
 
   /**
-   * Drops records whose deletion this node missed during a long absence (see history.ts). If the
-   * table is a witness for that period, an older record that has no row must have been deleted.
+   * Drops local records that were deleted while this node was out of sync for longer than the
+   * tombstone TTL. If the database stayed in sync during that time, an old record without a row
+   * must have been deleted (see history.ts).
    */
   private applyHistory(): void {
     const { replica } = this.options
@@ -293,9 +301,9 @@ export class DatabaseBackend implements RecordBackend {
   }
 
   /**
-   * Warns once if a node outside the cluster writes to the tables. Separate clusters with the same
-   * secret, or with none, are indistinguishable from the sides of a partition, which the database
-   * must serve. Their writes therefore cannot be rejected.
+   * Logs a warning, once, if a node outside the cluster writes to the tables. Such writes cannot be
+   * rejected: another cluster with the same secret, or with none, looks like the other side of a
+   * network partition.
    */
   private warnOnUnknownWriter(records: readonly SharedRecord[], nowMs: number): void {
     if (this.hasSeenUnknownWriter || this.state !== 'uploading' || records.length === 0) return

@@ -30,14 +30,19 @@ const EXPIRED_VOTER_MESSAGE =
   'it is not in reach; if it is gone for good, run "piko admin forget-members"'
 
 /**
- * Longer than the default RPC timeout, because the coordinator waits for its disk and for its
- * peers.
+ * The timeout for a compare-and-swap RPC. It is longer than the default, because the coordinator
+ * waits for an fsync and for replication.
  */
 const SWAP_TIMEOUT_MS = 10_000
-/** A proposal takes no more writes once it reaches this size, so that it fits in one RPC. */
+/**
+ * The maximum size of a batch of writes in one proposal, which keeps it within the RPC size limit.
+ */
 const PROPOSAL_CHARACTERS_MAX = 512 * 1024
 
-/** Nodes before 0.4.0 neither send nor read `exclusion`, and always behave as `best-effort`. */
+/**
+ * The requested mutual exclusion level of a conditional write. Nodes before 0.4.0 do not support
+ * `exclusion`, and always behave as `best-effort`.
+ */
 interface ConditionalRequest {
   readonly exclusion?: string | undefined
 }
@@ -62,8 +67,8 @@ const READ_CALL = defineCall<
 })
 
 /**
- * Asks the coordinator to compare-and-swap a record. Returns null if its version is newer than
- * `seen`.
+ * The RPC that asks the coordinator to compare-and-swap a record. `seen` is the expected version.
+ * Returns null if the coordinator has a newer version.
  */
 const SWAP_CALL = defineCall<
   { readonly record: object; readonly seen?: object | undefined } & ConditionalRequest,
@@ -186,8 +191,8 @@ export class EmbeddedBackend implements RecordBackend {
   }
 
   /**
-   * Returns the voters that gossip has expired. They may still be serving on the other side of a
-   * partition.
+   * Returns the voters that gossip has removed as dead. They may still be serving on the other side
+   * of a partition.
    */
   private getExpiredVoters(): MissingNode[] {
     const { members, lastPoll, voter } = this.consensus
@@ -249,7 +254,8 @@ export class EmbeddedBackend implements RecordBackend {
   }
 
   /**
-   * Returns the records whose precondition holds. If several have the same ID, the first one wins.
+   * Returns the records in the batch that pass their compare-and-swap check. If several writes
+   * target the same record, the first one wins.
    */
   private selectUnchanged(batch: readonly PendingWrite[]): SharedRecord[] {
     const records = new Map<string, SharedRecord>()

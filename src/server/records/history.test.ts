@@ -66,8 +66,8 @@ const put =
 const remove = (key: string) => async (node) => void (await node.delete(TENANT, key))
 
 test.each(['ba', 'ab'])(
-  'History: starting alone does not count as a sync, so a deleted record stays deleted ' +
-    '(start order %s)',
+  'History: starting without peers does not count as a sync, so a deleted record is not ' +
+    'resurrected (start order %s)',
   async (order) => {
     const { run, saved } = await machines()
     await run('abc', put('acme', 'gone'))
@@ -80,7 +80,7 @@ test.each(['ba', 'ab'])(
   },
 )
 
-test('History: a brief sync between two stale nodes does not end their absence', async () => {
+test('History: a brief sync between two stale nodes does not resurrect a deleted record', async () => {
   const { run } = await machines()
   await run('abcd', put('acme', 'gone'))
   await run('ad', remove('gone'))
@@ -90,7 +90,7 @@ test('History: a brief sync between two stale nodes does not end their absence',
   expect(await run('bca')).toEqual(Array(3).fill('acme,theirs'))
 })
 
-test('History: two nodes that ran separately both keep their writes and deletions', async () => {
+test('History: two nodes that ran separately both keep their writes and deletions when they merge', async () => {
   const { run } = await machines()
   await run('ab', put('acme', 'gone at a', 'gone at b'))
   for (const id of 'ab') await run(id, put(`of ${id}`))
@@ -99,7 +99,7 @@ test('History: two nodes that ran separately both keep their writes and deletion
   expect(await run('ab')).toEqual(Array(2).fill('acme,of a,of b'))
 })
 
-test('History: a write made in isolation survives a sync with a witness, even through a new node', async () => {
+test('History: a write made in isolation survives a sync with an up-to-date peer, even when relayed through a new node', async () => {
   const { run } = await machines()
   await run('abc', put('gone'))
   await run('b', put('own'))
@@ -109,7 +109,7 @@ test('History: a write made in isolation survives a sync with a witness, even th
   expect(await run('na')).toEqual(['own', 'own'])
 })
 
-test('History: a write made by two nodes just after a partition survives a sync with a witness', async () => {
+test('History: a write made by two nodes just after a partition survives a later sync with an up-to-date peer', async () => {
   const { run } = await machines()
   await run('abcd', put('gone'))
   await run('bc', put('theirs'))
@@ -139,7 +139,7 @@ test('History: a tombstone that arrives late is retained for a node that has sin
   expect(await run('ca')).toEqual(['', ''])
 })
 
-test('History: a cluster that was fully stopped is still a witness for a node that stays away longer', async () => {
+test('History: a cluster that was once fully stopped still keeps a node with a longer downtime from resurrecting a deleted record', async () => {
   const { run, saved } = await machines()
   await run('abc', put('acme', 'gone'))
   passTime(40 * DAY_MS)
@@ -149,7 +149,7 @@ test('History: a cluster that was fully stopped is still a witness for a node th
   expect(await run('ba')).toEqual(['acme', 'acme'])
 })
 
-test('History: a node that has always been alone is not a witness, and expires its tombstones', async () => {
+test("History: a node that never had peers expires its tombstones and does not cause a peer's records to be dropped", async () => {
   const { run, saved } = await machines()
   await run('x', put('own', 'gone'))
   await run('x', remove('gone'))
@@ -159,7 +159,7 @@ test('History: a node that has always been alone is not a witness, and expires i
   expect(await run('ax')).toEqual(['acme,own', 'acme,own'])
 })
 
-test('History: syncing with a standalone node or a newer cluster does not end an absence', async () => {
+test('History: a stale node does not resurrect a deleted record after syncing with a standalone node or a newer cluster', async () => {
   const { run } = await machines()
   await run('x')
   await run('abcd', put('acme', 'gone'))
@@ -171,7 +171,7 @@ test('History: syncing with a standalone node or a newer cluster does not end an
   expect([await run('ba'), await run('ca')].flat()).toEqual(Array(4).fill('acme'))
 })
 
-test('isWitness: a node that has always been alone is never a witness', () => {
+test('isWitness: a node that never had peers cannot prove that a record was deleted', () => {
   const absent = { sinceMs: 1, absence: { fromMs: 2, toMs: 40 * DAY_MS } }
   expect([{}, { isLone: true }].map((lone) => isWitness({ sinceMs: 0, ...lone }, absent))).toEqual([
     true,
@@ -179,7 +179,7 @@ test('isWitness: a node that has always been alone is never a witness', () => {
   ])
 })
 
-test('History: a clock that is years ahead purges nothing during the first two days of uptime', async () => {
+test('History: a node whose clock is years ahead purges no records during its first two days of uptime', async () => {
   const { run, saved } = await machines()
   const ahead = { clock: { aheadMs: YEARS_MS } }
   await run('a', async (a) => a.put(TENANT, 'trial', {}, Date.now() + 90 * DAY_MS))
@@ -192,7 +192,7 @@ test('History: a clock that is years ahead purges nothing during the first two d
   expect(await saved('a')).not.toContain('trial')
 })
 
-test('History: handlers and workers get expired records back when a fast clock is corrected', async () => {
+test('History: records that a fast clock expired early are restored to handlers and workers when the clock is corrected', async () => {
   const [clock, changes] = [{ aheadMs: 0 }, []]
   const a = await new FakeCluster().start('a', { clock, changes })
   const worker = new FakeCluster().add('a', { clock })
@@ -207,7 +207,7 @@ test('History: handlers and workers get expired records back when a fast clock i
   expect(changes.findLast((line) => line.startsWith('block'))).toBe('block shop true')
 })
 
-test('History: a fast clock alone does not mark a node as absent', async () => {
+test('History: a fast clock does not by itself mark a node as stale', async () => {
   const { run } = await machines()
   await run('abc')
   await run('bc', put('young'))

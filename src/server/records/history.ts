@@ -10,7 +10,10 @@ import {
   parseReplaced,
 } from './replaced-versions.ts'
 
-/** A period in which a replica synced with no other replica for longer than the tombstone TTL. */
+/**
+ * A period longer than the tombstone TTL during which a replica did not sync with any peer or
+ * database.
+ */
 interface Absence {
   readonly fromMs: number
   readonly toMs: number
@@ -19,59 +22,71 @@ interface Absence {
 /**
  * A replica's sync history, used to keep deleted records from being resurrected.
  *
- * Tombstones expire after 30 days. A node that has not synced with a peer or the database for
- * longer than that (an *absence*) may hold a record that was deleted in the meantime, with no
- * tombstone left to override it. It does not matter whether the node was stopped or running alone.
- * The fact that a peer lacks the record proves nothing, because the peer may be new. It is proof
- * only if the peer is a *witness*: its replica existed before the absence and stayed in sync during
- * it.
+ * Tombstones expire after 30 days. A node that does not sync with a peer or the database for longer
+ * than that has an *absence*, whether it was stopped or partitioned. It may then hold a deleted
+ * record whose tombstone has already been purged everywhere else.
+ *
+ * A record that is missing from a peer was not necessarily deleted, because the peer may be new.
+ * The deletion is certain only if the peer is a *witness*: a replica that existed before the
+ * absence and stayed in sync during it.
  *
  *     this node    ────────┤ absence ├────    still holds the record
  *     a witness    ─────────────x─────────    lacks it, because it saw the deletion at x
  *     a new node                        ──    lacks it, because it never had it
  *
  * A returning node therefore keeps serving its old records until it syncs with a witness. It then
- * drops those that the witness lacks, except versions that cannot have reached the witness (see
- * `replaced`). A node that copies another node's records also inherits its history, so stale
- * records do not become trusted by being copied.
+ * drops the records that the witness does not have, except versions that cannot have reached the
+ * witness (see `replaced`). A node that copies another node's records also inherits its history, so
+ * copying does not make stale records trusted.
  *
  * If two nodes lose contact with each other, neither is a witness. A replica that is out of sync
  * therefore retains its tombstones (see `shouldRetainTombstones`).
  *
- * Timestamps are Unix time in ms. Releases before 0.4.0 know only `sinceMs` and `absence`.
+ * Timestamps are Unix time in ms. Releases before 0.4.0 support only `sinceMs` and `absence`.
  */
 export interface History {
-  /** When the replica was created, on this node or on the nodes that it was copied from. */
+  /**
+   * When the replica was created. After a sync, this is the earliest creation time of the merged
+   * replicas.
+   */
   readonly sinceMs: number
   /**
-   * Set until the replica first syncs with another. Until then it has neither missed nor witnessed
-   * any deletion.
+   * True if the replica has never synced with a peer or the database. Such a replica can neither
+   * have missed nor have seen another node's deletions.
    */
   readonly isLone?: true | undefined
   /**
-   * When the replica was last in sync with its peers. Older releases and the database omit this,
-   * which means "now".
+   * The time of the replica's last sync. Older releases and the database omit it, and are assumed
+   * to be in sync.
    */
   readonly agreedAtMs?: number | undefined
-  /** Bounds the versions that the replica may have seen superseded. Undefined means any version. */
+  /**
+   * A version vector of the record versions that this replica may have seen overwritten or deleted.
+   * If undefined, that may be any version.
+   */
   readonly replaced?: ReplacedVersions | undefined
-  /** An absence that has not yet been reconciled with a witness. */
+  /**
+   * Set if the replica was out of sync for longer than the tombstone TTL and may still hold deleted
+   * records.
+   */
   readonly absence?: Absence | undefined
-  /** The local GC watermark. Peers ignore it. */
+  /** The local garbage collection watermark. Peers ignore this property. */
   readonly horizon?: GcWatermark | undefined
 }
 
 /**
- * The GC watermark: a time that has certainly passed, because the clock has not shown an earlier
- * time during two days of uptime. Only data that expired before it may be purged. A clock that is
- * years ahead therefore erases nothing if it is corrected within two days of uptime, however long
- * the node is stopped in between.
+ * The garbage collection watermark, which protects data from a wall clock that is too far ahead.
+ * Only data that expired before `certainMs` may be purged.
+ *
+ * The watermark advances to a timestamp only after the clock has stayed at or past that timestamp
+ * for two days of uptime. A wrong clock therefore deletes nothing if it is corrected within two
+ * days of uptime. Downtime does not count.
  */
 export interface GcWatermark {
   readonly certainMs: number
   /**
-   * The next `certainMs`: the earliest time that the clock has shown during the uptime counted in
-   * `ranMs`.
+   * The candidate for the next watermark: the minimum wall-clock time observed in the current
+   * two-day window. `ranMs` is the uptime elapsed in that window.
    */
   readonly lowestMs: number
   readonly ranMs: number
@@ -79,7 +94,10 @@ export interface GcWatermark {
 
 const WATERMARK_DELAY_MS = 2 * DAY_MS
 
-/** Advances the watermark by `elapsedMs` of uptime, at the end of which the clock shows `nowMs`. */
+/**
+ * Returns the GC watermark after another `elapsedMs` of uptime. `nowMs` is the current wall-clock
+ * time.
+ */
 export function advanceWatermark(
   watermark: GcWatermark | undefined,
   elapsedMs: number,
@@ -92,28 +110,31 @@ export function advanceWatermark(
 }
 
 /**
- * The tolerance for sync times: shorter gaps are ignored, and two replicas whose absences began
- * within this window are considered to have stopped together. `agreedAtMs` can be up to an hour
- * stale after a crash, because an idle node persists it only once an hour.
+ * The tolerance when comparing sync times. A replica that synced within this period counts as in
+ * sync, and two replicas that lost sync within it count as having stopped together. It must exceed
+ * one hour, because an idle node persists its last sync time only hourly.
  */
 const SYNC_TOLERANCE_MS = 2 * 3_600_000
 
-/** Whether the replica has synced with another recently, and the clock has not jumped since. */
+/**
+ * Whether the replica's last sync was within the tolerance of `nowMs`. A clock jump also makes this
+ * false.
+ */
 export function isInSync({ agreedAtMs }: History, nowMs: number): boolean {
   return agreedAtMs !== undefined && Math.abs(nowMs - agreedAtMs) <= SYNC_TOLERANCE_MS
 }
 
 /**
- * Whether to retain expired tombstones, because a node may return that has missed them and for
- * which this replica would not be a witness.
+ * Whether to keep tombstones past their TTL. An out-of-sync replica must keep them, because it has
+ * no other way to prove its deletions to a node that reconnects.
  */
 export function shouldRetainTombstones(history: History, nowMs: number): boolean {
   return history.isLone !== true && (history.absence !== undefined || !isInSync(history, nowMs))
 }
 
 /**
- * Returns the history as of `nowMs`, adding an absence if the last sync is older than the tombstone
- * TTL.
+ * Returns the history as of `nowMs`. If the last sync is older than the tombstone TTL, the result
+ * records that gap as `absence`.
  */
 export function getHistoryAsOf(history: History, nowMs: number): History {
   const { agreedAtMs = nowMs, absence } = history
@@ -122,9 +143,9 @@ export function getHistoryAsOf(history: History, nowMs: number): History {
 }
 
 /**
- * Whether the first replica was in sync during the second one's absence, and so saw the deletions
- * that the second one missed. A replica that had its own absence still qualifies if that absence
- * ended earlier or began clearly later.
+ * Whether `witness` stayed in sync while the second replica was offline, and therefore saw the
+ * deletions that it missed. If `witness` was offline too, it qualifies only if it came back before
+ * the second replica went offline, or went offline clearly later.
  */
 export function isWitness(witness: History, { absence: missed }: History): boolean {
   if (witness.isLone === true) return false
@@ -137,9 +158,9 @@ export function isWitness(witness: History, { absence: missed }: History): boole
 }
 
 /**
- * Whether a record that an absent replica holds and its witness lacks may have been deleted. This
- * is false for recent records and records with an expiry, because the witness would still have
- * their tombstones.
+ * Whether a record may have been deleted while a replica was offline. Call this for a record that
+ * the returning replica (`absent`) has and the up-to-date replica (`witness`) does not. Always
+ * false for recent records and records with an expiry, whose tombstones would still exist.
  */
 export function mayBeDeleted(
   record: SharedRecord,
@@ -156,14 +177,14 @@ function getReplacedVersions({ replaced }: History, nowMs: number): ReplacedVers
 }
 
 /**
- * Returns a replica's history after it has merged all records of another replica. Both histories
- * must be current (see `getHistoryAsOf`). An absence on either side remains unless the other side
- * is its witness.
+ * Returns the local replica's history after a full sync with a remote replica. Both histories must
+ * be current (see `getHistoryAsOf`). An offline period (`absence`) on one side is cleared only if
+ * the other side stayed in sync during that period.
  *
- * Two replicas that have both been out of sync learn nothing from each other about the rest of the
- * cluster. They count as in sync only once they have stayed connected for a while
+ * If both replicas are out of sync, syncing with each other says nothing about the rest of the
+ * cluster. They count as in sync again only after staying connected for a while
  * (`hasStayedConnected`). Otherwise two old machines that are switched on for a few minutes each
- * month would never be considered absent.
+ * month would never be detected as stale.
  */
 export function mergeHistories(
   local: History,
@@ -193,9 +214,9 @@ function mergeAbsences(local: History, remote: History): Absence | undefined {
 }
 
 /**
- * Returns the absence if it still applies. An absence expires after 30 days without a witness: the
- * replica is then treated as the cluster, and becomes a witness for nodes that are still away. An
- * absence caused only by a fast clock ends when the clock is corrected.
+ * Returns the offline period, or undefined if it no longer applies. It expires after 30 days
+ * without contact to an up-to-date replica, and this replica then becomes authoritative. An offline
+ * period caused only by a fast clock is discarded once the clock is corrected.
  */
 function expireAbsence(absence: Absence | undefined, nowMs: number): Absence | undefined {
   if (absence === undefined || nowMs - absence.toMs > TOMBSTONE_TTL_MS) return undefined
@@ -217,7 +238,10 @@ const parseWatermark = shapeValidator({
   ranMs: 'integer',
 })
 
-/** Parses a history from a file or a peer. Returns undefined if there is none, as with 0.2.0. */
+/**
+ * Parses a sync history from a file or a peer. Returns undefined if it is malformed or missing
+ * (0.2.0 has no history).
+ */
 export function parseHistory(value: unknown): History | undefined {
   const fields = parseFields(value)
   if (fields === undefined) return undefined

@@ -13,8 +13,8 @@ import type { SharedRecord } from './record.ts'
 import { coverAllUpTo, coversVersion, mergeReplacedVersions } from './replaced-versions.ts'
 
 /**
- * Replicas that were all out of sync count as a cluster again after staying connected for this
- * long.
+ * How long replicas that were all out of sync must stay connected before they count as in sync
+ * again.
  */
 const RECONNECT_PERIOD_MS = 3_600_000
 
@@ -23,19 +23,23 @@ interface LocalHistoryOptions {
   readonly clock: Pick<ClusterClock, 'read'>
   readonly timers: Pick<Timers, 'nowMs' | 'dateMs'>
   readonly logger: Logger
-  /** Persists `value`. Called for changes that should not wait for the next record write. */
+  /** Persists the history immediately, without waiting for the next record write. */
   readonly save: () => Promise<unknown>
 }
 
-/** Maintains the History of the local replica. */
+/** Maintains the local replica's sync history (see history.ts). */
 export class LocalHistory {
-  /** The history as persisted, which excludes any ongoing absence. */
+  /**
+   * The persisted form of the sync history. Unlike `current`, it does not include an ongoing
+   * offline period.
+   */
   value: History
   private readonly options: LocalHistoryOptions
-  /** Monotonic times of the last tick, and of the first merge that left the replica out of sync. */
+  /** The monotonic time of the last tick. */
   private lastTickMs: number
+  /** The monotonic time of the first sync after which the replica still counted as stale. */
   private reconnectedAtMs: number | undefined
-  /** The highest counter among this node's versions that have no expiry. */
+  /** The highest version counter that this node has written for a record without an expiry. */
   private localCounter = 0
 
   constructor(options: LocalHistoryOptions) {
@@ -45,8 +49,9 @@ export class LocalHistory {
   }
 
   /**
-   * The time used for versions and history. It is the cluster's time, even if the local clock is
-   * wrong. If the clocks disagree, it is the earliest candidate that is not before the last sync.
+   * The cluster's estimate of the current time, which is used for record versions even if the local
+   * clock is wrong. If no majority of clocks agrees, this is the lower bound, or the upper bound if
+   * the lower one precedes the last sync.
    */
   get nowMs(): number {
     const { earliestMs, latestMs } = this.options.clock.read()
@@ -66,17 +71,20 @@ export class LocalHistory {
     return this.value.horizon?.certainMs ?? 0
   }
 
-  /** Restores a persisted history. Older releases stored only the time at which they last ran. */
+  /**
+   * Restores the persisted sync history. Older releases did not store the last sync time, so it
+   * defaults to `savedAtMs`.
+   */
   restore(saved: History, savedAtMs: number): void {
     const agreedAtMs = saved.isLone === true ? undefined : (saved.agreedAtMs ?? savedAtMs)
     this.value = { ...saved, agreedAtMs, replaced: saved.replaced ?? coverAllUpTo(savedAtMs) }
-    // A single node has no other clock to compare with, so this is its only way to warn about a
-    // wrong one.
+    // Warn if the downtime is implausible. A single node has no peers to compare clocks with, so
+    // this is its only way to detect a wrong clock.
     const stoppedMs = this.options.timers.dateMs() - savedAtMs
     if (stoppedMs >= -SKEW_MAX_MS && stoppedMs <= TOMBSTONE_TTL_MS) return
-    const when = stoppedMs < 0 ? 'at a later time than now' : 'more than 30 days ago'
+    const when = stoppedMs < 0 ? 'in the future' : 'more than 30 days ago'
     const logFields = { 'last-run': new Date(savedAtMs).toJSON() }
-    this.options.logger.warn(`by its clock, the node last ran ${when}; check the clock`, logFields)
+    this.options.logger.warn(`the node's last run appears to be ${when}; check the system clock`, logFields)
   }
 
   /** Advances the GC watermark by the uptime since the last tick. */
@@ -87,7 +95,7 @@ export class LocalHistory {
     this.value = { ...this.value, horizon }
   }
 
-  /** Records that the replica has merged all records of another replica. */
+  /** Updates the history after a full sync with another replica. */
   recordSync(other: History): void {
     const { nowMs } = this
     const runningMs = this.options.timers.nowMs()
@@ -103,7 +111,10 @@ export class LocalHistory {
     if (this.fingerprint(nowMs) !== before) void this.options.save()
   }
 
-  /** Records that the replica has stored a version, replacing `previous` if there was one. */
+  /**
+   * Updates the version counter and the version vector after the replica stores a record.
+   * `previous` is the version that was overwritten, if any.
+   */
   recordVersion(record: SharedRecord, previous: SharedRecord | undefined): void {
     if (record.nodeId === this.options.nodeId && record.keptUntilMs === undefined) {
       this.localCounter = Math.max(this.localCounter, record.counter)
@@ -118,9 +129,9 @@ export class LocalHistory {
   }
 
   /**
-   * Returns the timestamp for a new version. Even if the clock goes back, it is never before the
-   * last sync. For a version without an expiry, it is also after this node's earlier versions, as
-   * ReplacedVersions requires.
+   * Returns the timestamp for a new record version. It never precedes the last sync, even if the
+   * clock goes back. For records without an expiry it is strictly increasing on this node, as the
+   * version vector requires.
    */
   getVersionTimeMs(hasExpiry: boolean): number {
     const { agreedAtMs = 0, replaced } = this.value

@@ -4,15 +4,15 @@ import type { Proposal, Vote } from './voter.ts'
 const MEMBERS_MAX = 255
 
 /**
- * Returns the member that a vote counts for. A node restarted under a new ID votes as the ID that
- * its `state_dir` had before. A vote never counts for two members, so a copied directory adds no
- * votes.
+ * Returns the ID of the member that cast a vote. A node that restarts with a new ID still votes as
+ * the previous ID stored in its `state_dir`. A vote never counts for two members, so copying a
+ * `state_dir` adds no votes.
  */
 export function findMemberId({ ids }: Vote, members: readonly string[]): string | undefined {
   return ids.findLast((id) => members.includes(id))
 }
 
-/** Returns the members that are not represented by any vote. */
+/** Returns the IDs of the members that did not vote. */
 export function findAbsentMembers(members: readonly string[], votes: readonly Vote[]): string[] {
   const present = new Set(votes.map((vote) => findMemberId(vote, members)))
   return members.filter((id) => !present.has(id))
@@ -28,11 +28,11 @@ export function isMajority(members: readonly string[], absent: readonly string[]
 }
 
 /**
- * Whether the votes form a quorum of the members and, during a membership change, of the former
- * members too.
+ * Whether the votes form a quorum. During a membership change, both the old and the new voter set
+ * need a quorum.
  *
- * A node that has accepted no proposal may have lost its `state_dir`, along with a vote that it
- * cast on the other side of a partition. Its vote therefore counts only if no member is absent.
+ * A node with no accepted proposal may have lost its `state_dir`, and with it a vote cast on the
+ * other side of a partition. Its vote therefore counts only if all members have responded.
  */
 export function isQuorum(
   { members, former }: Pick<Proposal, 'members' | 'former'>,
@@ -52,8 +52,8 @@ export function isQuorum(
  * - A serving node is added and a stopping node is removed. If all nodes are stopping, nothing
  *   changes.
  * - A node without a `state_dir` is a voter only if no node in the cluster has one.
- * - An absent member stays, since it may only be partitioned. Each added node replaces one absent
- *   member, and further absent members are removed as needed to keep the present nodes a majority.
+ * - An unresponsive member is kept, since it may only be partitioned. Each added node replaces one
+ *   unresponsive member. More are removed if needed to keep the responding nodes a majority.
  */
 export function computeNextMembers(
   members: readonly string[],

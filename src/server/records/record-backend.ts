@@ -6,7 +6,9 @@ import type { RecordId, SharedRecord } from './record.ts'
 export interface WriteResult {
   /** Whether the write was persisted to the database or to this node's disk. */
   readonly durable: boolean
-  /** The nodes that do not enforce the write yet, and why. Absent if there are none. */
+  /**
+   * The nodes that have not applied the write yet, each with the reason. Absent if there are none.
+   */
   readonly missing_nodes?: readonly MissingNode[]
   /** Reasons why the write may not have its full effect. Absent if there are none. */
   readonly warnings?: readonly string[]
@@ -48,7 +50,10 @@ export interface RecordBackend {
    * so it must build them from the node's current records each time.
    */
   write(draft: () => readonly SharedRecord[]): Promise<WriteResultWithRecords>
-  /** Fetches the backend's version of a record and resolves with the backend's current time. */
+  /**
+   * Refreshes the local copy of a record from the backend, and resolves with the backend's current
+   * time.
+   */
   refresh(id: RecordId, exclusion: Exclusion): Promise<number>
   /**
    * Writes a record unless the backend has a newer version than `expected`, in which case it writes

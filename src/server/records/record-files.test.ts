@@ -62,25 +62,25 @@ test.each(['snapshot', 'log'])(
 )
 
 test.each([
-  [[1, 2], 'line 1 of 2 was written as line 2'],
-  [[0, 2], 'line 2 of 2 was written as line 3'],
-  [[0, 1, 1, 2], 'line 3 of 4 was written as line 2'],
+  [[1, 2], 'line 1 of 2: line number mismatch (the entry was written as line 2'],
+  [[0, 2], 'line 2 of 2: line number mismatch (the entry was written as line 3'],
+  [[0, 1, 1, 2], 'line 3 of 4: line number mismatch (the entry was written as line 2'],
 ])('RecordFiles: rejects a log with the lines %j', async (kept, message) => {
   const { log, read } = await written()
   edit(log, (text) => kept.map((index) => `${text.split('\n')[index]}\n`).join(''))
   await expect(read()).rejects.toThrow(message)
 })
 
-test('RecordFiles: a log requires its own snapshot or a newer one', async () => {
+test('RecordFiles: a write-ahead log loads only with the snapshot it was based on or a newer snapshot', async () => {
   const { files, snapshot, log, read } = await written()
   const [oldSnapshot, oldLog] = [readFileSync(snapshot), readFileSync(log)]
   await files.replace(content(1_500, 7))
   await files.append([record('e')], 3_000, { sinceMs: 8 })
   const newSnapshot = readFileSync(snapshot)
   writeFileSync(snapshot, oldSnapshot)
-  await expect(read()).rejects.toThrow('it belongs to a newer snapshot')
+  await expect(read()).rejects.toThrow('the log is newer than the snapshot')
   rmSync(snapshot)
-  await expect(read()).rejects.toThrow(/restore the directory .* records.json is missing/)
+  await expect(read()).rejects.toThrow(/restore the directory .* records.json, is missing/)
   writeFileSync(snapshot, newSnapshot)
   writeFileSync(log, oldLog)
   expect(await read()).toBe('abcd since 7')
@@ -109,7 +109,7 @@ test('RecordFiles: a crash during the first snapshot after an upgrade is not tre
   expect(await read()).toBe('abcd since 9')
 })
 
-test('RecordFiles: a probe leaves no file behind and detects a removed snapshot', async () => {
+test('RecordFiles: a disk health probe leaves no file behind and detects a deleted snapshot', async () => {
   const { folder, files, snapshot } = await written()
   await files.probe()
   expect([readdirSync(folder), files.needsSnapshot]).toEqual([

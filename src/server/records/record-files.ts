@@ -12,14 +12,17 @@ import { TOMBSTONE_TTL_MS } from './record-set.ts'
 import type { RecordParser, SharedRecord } from './record.ts'
 import { StateFile, OWNER_ONLY, syncParentDirectory } from './state-file.ts'
 
-/** The log is not compacted below this size, however small the snapshot is. */
+/** The minimum size of the write-ahead log before it is compacted. */
 const LOG_BYTES_MIN = 1024 * 1024
-/** Larger than what a filesystem can inline in an inode, so that the probe needs a free block. */
+/**
+ * The size of the disk health check file. It is too large to be inlined in an inode, so writing it
+ * requires a free block.
+ */
 const PROBE_BYTES = 4096
 
 const REMEDY =
-  'restore the directory from a backup, or move records.json and records.log aside to start ' +
-  'with the records of the other nodes'
+  'restore the directory from a backup, or move records.json and records.log aside to resync ' +
+    'the records from the other nodes'
 
 const parseEntry = shapeValidator({
   atMs: 'integer',
@@ -62,11 +65,14 @@ export class RecordFiles implements RecordStorage {
   private readonly logPath: string
   private readonly probePath: string
   private readonly logger: Logger
-  /** The length of the log's complete lines. After a failed write the file may be longer. */
+  /**
+   * The byte length of the complete lines in the write-ahead log. After a failed write the file may
+   * be longer.
+   */
   private logBytes = 0
   private logLines = 0
   private snapshotBytes = 0
-  /** The highest generation in either file. */
+  /** The highest snapshot generation number found in the snapshot or the write-ahead log. */
   private generation = 0
   /** Whether another program has truncated or removed a file. Only a new snapshot repairs that. */
   private isTruncated = false
@@ -100,18 +106,18 @@ export class RecordFiles implements RecordStorage {
     this.generation = Math.max(saved?.generation ?? 0, last?.generation ?? 0)
     if (last === undefined) return saved
     if (saved === undefined)
-      throw this.log.createCorruptionError('its snapshot records.json is missing')
+      throw this.log.createCorruptionError('the matching snapshot, records.json, is missing')
     if ((saved.generation ?? this.generation) < this.generation) {
-      throw this.log.createCorruptionError('it belongs to a newer snapshot than records.json')
+      throw this.log.createCorruptionError('the log is newer than the snapshot in records.json')
     }
     const isLogNewer =
       last.generation === undefined
         ? last.atMs >= saved.savedAtMs
         : last.generation === saved.generation
     if (!isLogNewer && saved.savedAtMs - last.atMs > TOMBSTONE_TTL_MS) {
-      // Only 0.2.0 writes a snapshot and leaves the log in place. It ran long enough for tombstones
-      // to expire, so replaying the log could resurrect deleted records.
-      this.logger.warn('log of records ignored: far older than the snapshot', {
+      // Only 0.2.0 writes a snapshot without removing the log. This log is older than the tombstone
+      // TTL, so replaying it could resurrect deleted records.
+      this.logger.warn('ignoring a write-ahead log that is much older than the snapshot', {
         path: this.logPath,
       })
       return saved
@@ -126,7 +132,7 @@ export class RecordFiles implements RecordStorage {
   async append(records: readonly SharedRecord[], atMs: number, history: History): Promise<void> {
     if (this.snapshotBytes === 0) throw new Error('the first snapshot has not been written yet')
     await this.detectTruncation()
-    if (this.isTruncated) throw new Error('another program has removed or truncated the files')
+    if (this.isTruncated) throw new Error('another program has removed or truncated the record files')
     const entry = { atMs, generation: this.generation, line: this.logLines + 1, history, records }
     const line = Buffer.from(`${withChecksum(JSON.stringify(entry))}\n`)
     const file = await open(this.logPath, constants.O_WRONLY | constants.O_CREAT, OWNER_ONLY.file)
@@ -181,14 +187,14 @@ export class RecordFiles implements RecordStorage {
     if (content === undefined) return undefined
     const { savedAtMs, history, records, generation } = content
     if (!Array.isArray(records))
-      throw this.snapshot.createCorruptionError('it has no list of records')
+      throw this.snapshot.createCorruptionError('the "records" array is missing')
     if (typeof savedAtMs !== 'number')
-      throw this.snapshot.createCorruptionError('it has no savedAtMs timestamp')
+      throw this.snapshot.createCorruptionError('the "savedAtMs" timestamp is missing')
     const parsed = records.map((raw, index) => {
       const record = parse(raw)
       if (record !== undefined) return record
       throw this.snapshot.createCorruptionError(
-        `record ${index + 1} of ${records.length} is damaged`,
+        `record ${index + 1} of ${records.length} is corrupt`,
       )
     })
     return {
@@ -204,7 +210,7 @@ export class RecordFiles implements RecordStorage {
     return lines.flatMap((line, index) => {
       const json = tryParseJson(line)
       if (json === undefined && index === lines.length - 1 && isTorn(line)) {
-        this.logger.warn('torn last entry of the log of records dropped', { path: this.logPath })
+        this.logger.warn('dropped an incomplete entry at the end of the write-ahead log', { path: this.logPath })
         return []
       }
       const position = `line ${index + 1} of ${lines.length}`
@@ -212,10 +218,10 @@ export class RecordFiles implements RecordStorage {
       const records = entry?.records.flatMap((raw) => parse(raw) ?? []) ?? []
       const hasBadChecksum = entry?.checksum !== undefined && !hasValidChecksum(line)
       if (entry?.records.length !== records.length || hasBadChecksum) {
-        throw this.log.createCorruptionError(`${position} is damaged`)
+        throw this.log.createCorruptionError(`${position} is corrupt`)
       }
       if (entry.line !== undefined && entry.line !== index + 1) {
-        throw this.log.createCorruptionError(`${position} was written as line ${entry.line}`)
+        throw this.log.createCorruptionError(`${position}: line number mismatch (the entry was written as line ${entry.line})`)
       }
       const { atMs, generation, history } = entry
       return { atMs, generation, history: parseHistory(history), records }

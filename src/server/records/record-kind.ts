@@ -9,9 +9,9 @@ export interface RecordKind<Value extends object> {
   /** Whether values contain private keys. A backup exports such records only encrypted. */
   readonly hasPrivateKeys?: boolean
   /**
-   * Whether records of this kind revoke access. A node with a badly skewed clock rejects other
-   * records that have an expiry, but never these. Take their timestamps from
-   * `RecordStore.getClusterTime`.
+   * Whether records of this kind revoke access. Such records can be written even if the node's
+   * clock is badly skewed, unlike other records with an expiry. Use `RecordStore.getClusterTime`
+   * for their timestamps.
    */
   readonly revokesAccess?: boolean
   /** Returns the tenant that owns a record. Deleting the tenant deletes the record too. */
@@ -42,7 +42,7 @@ export interface RecordUpdate<Value> {
   readonly step?: number | undefined
 }
 
-/** Enforces one kind of record within a process. */
+/** Handles changes to the records of one kind within a process. */
 export interface RecordHandler {
   readonly kind: RecordKind<object>
   /**

@@ -12,8 +12,9 @@ import { type SharedRecord, formatRecordId, isNewerThan, LEGACY_KINDS } from './
 import type { Replica } from './replica.ts'
 
 /**
- * After this many ticks with a different digest, pull from a peer even if its highest counter is
- * not ahead. It may hold older writes from a partition, or records of the later kinds.
+ * How many ticks a digest mismatch may last before this node pulls from a peer that has no newer
+ * version counter. The peer may still have older writes from a partition, or record kinds that the
+ * counter does not cover.
  */
 const MISMATCH_TICKS = 8
 /**
@@ -21,7 +22,7 @@ const MISMATCH_TICKS = 8
  * each one.
  */
 const BATCH_TIMEOUT_MS = 10_000
-/** How long to wait for a 0.2.0 node to pull records that no other node has received. */
+/** How long to wait for a 0.2.0 node to pull a write that could not be pushed to any peer. */
 const FETCH_WAIT_MS = 3_000
 const FETCH_CHECK_MS = 50
 
@@ -36,7 +37,10 @@ interface PullRequest {
 interface PulledPage extends RecordPage {
   /** 0.2.0 nodes send no history, only `isStale`. */
   readonly history?: History
-  /** Whether the history contains an absence. */
+  /**
+   * Whether the peer was out of sync for longer than the tombstone TTL, and may hold deleted
+   * records.
+   */
   readonly isStale: boolean
   /** Whether the node has completed `RecordStore.finishStartup`. 0.2.0 nodes do not send it. */
   readonly isInformed?: boolean
@@ -154,7 +158,8 @@ export class RecordReplicator {
   /** Gossips the digests that have changed. The `records` key also carries the highest counter. */
   advertise(): void {
     const { digest, laterDigest, highestCounter } = this.replica.set
-    // Publish the later kinds first, so that a peer that has received the second key has both.
+    // Publish LATER_RECORDS_KEY first, so that a peer that has received RECORDS_KEY has both
+    // digests.
     const keys = { [LATER_RECORDS_KEY]: laterDigest, [RECORDS_KEY]: `${digest} ${highestCounter}` }
     for (const [key, value] of Object.entries(keys)) {
       if (this.advertised.get(key) !== value) this.options.advertise(key, value)
@@ -163,9 +168,9 @@ export class RecordReplicator {
   }
 
   /**
-   * Pulls from peers that have newer records, or whose digests have differed for a while. Matching
-   * digests count as a sync, unless this node was out of sync, in which case it needs the peer's
-   * history.
+   * Runs one anti-entropy round: pulls from peers that have newer records or a persistent digest
+   * mismatch. A matching digest counts as a sync, except on an out-of-sync node, which must still
+   * pull to get the peer's history.
    */
   tick(): void {
     const { set, history } = this.replica
@@ -185,19 +190,22 @@ export class RecordReplicator {
   }
 
   /**
-   * Merges all of a peer's current records, and resolves with whether that peer has finished
-   * starting. If either node is a witness of the other's absence (see history.ts), records from
-   * before the absence survive only if the witness has them. Rejects without merging anything if an
-   * RPC fails or the local history changes during the pull.
+   * Pulls and merges a peer's records, and resolves with whether that peer has finished starting.
+   *
+   * If one of the two nodes was offline for longer than the tombstone TTL, its old records are kept
+   * only if the up-to-date node has them too (see history.ts). Rejects without merging anything if
+   * an RPC fails or the local history changes during the pull.
    */
   async pull(nodeId: string): Promise<boolean> {
     const { replica } = this
-    // Sample the peer's clock too, so that detecting an absence does not depend on a single clock.
+    // Sample the peer's clock too, so that a wrong local clock is not mistaken for a long offline
+    // period.
     const [differences] = await Promise.all([
       this.fetch(nodeId, replica.set.bucketDigests()),
       replica.clock.samplePeer(nodeId),
     ])
-    // Finding the records that a witness lacks requires its full set, not only the differences.
+    // Detecting missed deletions requires all of the peer's records, not only the buckets that
+    // differ.
     const needsFullSet = isWitness(
       getHistoryAsOf(differences.history, replica.history.nowMs),
       replica.history.current,
@@ -280,8 +288,8 @@ export class RecordReplicator {
   }
 
   /**
-   * Explains why a node that was not pushed to is missing the write. Returns undefined if it has
-   * pulled it.
+   * Returns the reason why a node that received no push is missing the write, or undefined if the
+   * node has already pulled the write.
    */
   private describeMissing(node: ClusterNode, isLegacyKind: boolean): string | undefined {
     if (node.status !== 'reachable') return `node ${node.id} is not in reach`
@@ -301,8 +309,9 @@ export class RecordReplicator {
   }
 
   /**
-   * Compares only the digest and ignores the counter after it. Nodes with identical records can
-   * have different counters, because the counter outlives the record that set it.
+   * Whether a peer's digest matches the local one. The gossiped version counter is ignored: it can
+   * differ between nodes with identical records, because it does not decrease when a record is
+   * purged.
    */
   private hasSameDigest({ records }: ClusterNode): boolean {
     return records.startsWith(`${this.replica.set.digest} `)
@@ -317,8 +326,8 @@ export class RecordReplicator {
   }
 
   /**
-   * Whether the peer may have records that this node is missing. An empty digest for the later
-   * kinds means that the peer has none, so there is nothing to pull even if this node has some.
+   * Whether the peer may have records that this node is missing. An empty `laterRecords` digest
+   * means that the peer has no records of the newer kinds, so there are none to pull.
    */
   private differsFrom(node: ClusterNode): boolean {
     if (!this.hasSameDigest(node)) return true
@@ -331,7 +340,7 @@ export class RecordReplicator {
       await this.pull(nodeId)
     } catch (error) {
       const logFields = { 'node-id': nodeId, reason: describeError(error) }
-      this.options.logger.debug('shared records not fetched', logFields)
+      this.options.logger.debug('failed to pull records from peer', logFields)
     } finally {
       this.pulls.delete(nodeId)
     }
@@ -349,17 +358,16 @@ export class RecordReplicator {
     const records = pages.flatMap((page) =>
       page.records.flatMap((incoming) => this.replica.parse(incoming) ?? []),
     )
-    // Use the history from the first page. If the peer syncs with a witness between pages, its
-    // newer history would mark records from earlier pages as trusted although it has since dropped
-    // them.
+    // Use the history from the first page. The peer may drop stale records between pages, and its
+    // newer history would wrongly mark the copies already fetched as up to date.
     const { history: rawHistory, isStale, isInformed = false } = pages[0] as PulledPage
     const history = parseHistory(rawHistory) ?? this.estimateLegacyHistory(nodeId, isStale)
     return { records, history, isInformed }
   }
 
   /**
-   * Estimates the history of a legacy node: as old as the cluster if it has any records, and new
-   * otherwise.
+   * Estimates the sync history of a 0.2.0 node, which sends none. A node with records is assumed to
+   * be as old as the cluster, and an empty node is assumed to be new.
    */
   private estimateLegacyHistory(nodeId: string, isStale: boolean): History {
     const { nowMs } = this.replica.history

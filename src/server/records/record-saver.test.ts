@@ -19,10 +19,13 @@ test('RecordSaver: retries a failed save after 2 s even without a new change', a
     [[record], 0, history],
     [[record], 2_000, history],
   ])
-  expect([saver.unsavedCount, logger.count('shared records saved again')]).toEqual([0, 1])
+  expect([
+    saver.unsavedCount,
+    logger.count('persisting replicated records succeeded again'),
+  ]).toEqual([0, 1])
 })
 
-test('RecordSaver: after records are dropped, persists the new history only with the snapshot', async () => {
+test('RecordSaver: after stale records are dropped, the updated sync history is persisted only together with the snapshot', async () => {
   const append = vi.fn(async () => {})
   const storage = { append, replace: async () => Promise.reject(new Error('the disk is full')) }
   const absent = { sinceMs: 0, absence: { fromMs: 1, toMs: 2 } }

@@ -42,7 +42,8 @@ interface RecordSaverOptions {
 
 const RETRY_MS = 2_000
 /**
- * How often the storage is probed, so that an idle node reports a full disk before a write fails.
+ * The interval between disk health checks, which let an idle node report a full disk before a write
+ * fails.
  */
 const PROBE_INTERVAL_MS = 10_000
 /**
@@ -69,7 +70,7 @@ export class RecordSaver {
   private readonly unsaved = new Map<string, SharedRecord>()
   private isSnapshotDue = false
   private isCompacting = false
-  /** The latest history that is consistent with the persisted records. */
+  /** The latest sync history that is consistent with the records on disk. */
   private savedHistory: History
   /** The errors from the last write and the last probe, or undefined if they succeeded. */
   private writeError: string | undefined
@@ -91,8 +92,8 @@ export class RecordSaver {
     if (reason === undefined) return undefined
     return {
       code: 'disk-unwritable',
-      text: `changes cannot be saved in ${this.options.storage.path}: ${reason}`,
-      remedy: 'free space on the disk of state_dir, or make it writable',
+      text: `failed to persist changes to ${this.options.storage.path}: ${reason}`,
+      remedy: 'free up disk space for state_dir, or make the directory writable',
     }
   }
 
@@ -108,7 +109,10 @@ export class RecordSaver {
     return this.writes.run(async () => this.storageQueue.run(async () => this.write()))
   }
 
-  /** Writes a snapshot. Needed after dropping a record, which the log cannot express. */
+  /**
+   * Writes a full snapshot. This is required after dropping a record without a tombstone, which the
+   * write-ahead log cannot represent.
+   */
   async saveSnapshot(): Promise<boolean> {
     this.isSnapshotDue = true
     return this.save([])
@@ -149,9 +153,9 @@ export class RecordSaver {
     let { isSnapshotDue } = this
     this.isSnapshotDue = false
     this.lastAttemptMs = nowMs()
-    // Append even if a snapshot follows: a disk with no room for a second copy of all records may
-    // still fit these. Keep the old history in that case, because the new one would mark the
-    // dropped records still on disk as trusted.
+    // Append to the log even if a snapshot follows, because a nearly full disk may have room for
+    // the append but not for the snapshot. In that case write the old history: the new history
+    // would mark the dropped records that are still on disk as up to date.
     if (!isSnapshotDue) this.savedHistory = history()
     const appendError = await captureError(storage.append(records, nowMs(), this.savedHistory))
     isSnapshotDue ||= appendError !== undefined && storage.needsSnapshot
@@ -173,9 +177,9 @@ export class RecordSaver {
     const { path } = storage
     if (reason !== undefined) this.failureCount += 1
     if (reason !== undefined && !this.isFailing) {
-      logger.error('shared records not saved', { path, reason })
+      logger.error('failed to persist replicated records', { path, reason })
     } else if (reason === undefined && this.isFailing) {
-      logger.info('shared records saved again', { path })
+      logger.info('persisting replicated records succeeded again', { path })
     }
     this.writeError = reason
   }

@@ -88,7 +88,7 @@ test('RecordSet: digests match those computed by 0.2.0', () => {
   expect(set.digest).toBe('3d67d24cc40a10fb')
 })
 
-test('RecordSet: accepts a 64 KiB value and rejects one that is a byte larger', () => {
+test('RecordSet: accepts a 64 KiB value and rejects a value one byte larger', () => {
   const set = new RecordSet()
   const length = RECORD_BYTES_MAX - '{"text":""}'.length
   put(set, 'a', { text: 'x'.repeat(length) })
@@ -96,7 +96,7 @@ test('RecordSet: accepts a 64 KiB value and rejects one that is a byte larger', 
   expect([...set.all()].length).toBe(1)
 })
 
-test("RecordSet: only live records count against a kind's limit", () => {
+test("RecordSet: only live records count against a record kind's limit", () => {
   const set = new RecordSet()
   const write = (kind: string, key: string, more: object = { value: {} }, nowMs = NOW) =>
     commit(set, { kind, key, nodeId: 'n', ...more }, nowMs, 2)
@@ -113,7 +113,7 @@ test("RecordSet: only live records count against a kind's limit", () => {
   expect(set.liveCount('tenant')).toBe(2)
 })
 
-test('RecordSet: a kind at its size limit does not block other kinds', () => {
+test('RecordSet: a record kind at its size limit does not block writes of other kinds', () => {
   const set = new RecordSet()
   const value = { text: 'x'.repeat(65_000) }
   const fill = () => {
@@ -132,7 +132,7 @@ test('RecordSet: a write supersedes every version that its node has seen, regard
   expect(set.get('tenant', 'a', NOW)).toMatchObject({ value: { x: 2 }, counter: NOW + 501 })
 })
 
-test('RecordSet: a tombstone blocks a deleted record for 30 days and then expires', () => {
+test('RecordSet: a tombstone prevents a deleted record from being resurrected for 30 days, and then expires', () => {
   const set = new RecordSet()
   const old = put(set, 'a', { x: 1 })
   put(set, 'a', undefined)
@@ -145,7 +145,7 @@ test('RecordSet: a tombstone blocks a deleted record for 30 days and then expire
   expect(set.digest).toBe(new RecordSet().digest)
 })
 
-test('RecordSet: an expired record is inactive but still blocks older versions', () => {
+test('RecordSet: an expired record is inactive but still supersedes older versions', () => {
   const set = new RecordSet()
   const block = { kind: 'block', key: 'a', nodeId: 'n', value: {} } as const
   const endless = commit(set, block, NOW)
@@ -179,7 +179,7 @@ test('parseRecord: returns a valid record or undefined for any input from a peer
   expect(broken.map((one) => parseRecord(one))).toEqual(broken.map(() => undefined))
 })
 
-test('RecordSet: later kinds do not affect anything that a 0.2.0 node sees', () => {
+test('RecordSet: record kinds added after 0.2.0 do not affect the digests and diffs sent to a 0.2.0 node', () => {
   const [plain, mixed] = [new RecordSet(), new RecordSet()]
   const known = put(plain, 'acme', {})
   const value = { text: 'x' }

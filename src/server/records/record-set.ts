@@ -13,13 +13,11 @@ import {
 
 /** The maximum size of a record's value, serialized as JSON. */
 export const RECORD_BYTES_MAX = 65_536
-/**
- * The maximum total size of one kind, including tombstones, up to which local writes are allowed.
- */
+/** The size limit per record kind for local writes, including tombstones. */
 export const KIND_BYTES_MAX = 96 * 1024 * 1024
 /**
- * The size limit per kind for records from peers. It is double, because both sides of a partition
- * may be full.
+ * The size limit per record kind when merging from peers. It is twice the local limit, because both
+ * sides of a partition may have reached that limit.
  */
 const MERGED_BYTES_MAX = 2 * KIND_BYTES_MAX
 /** The maximum number of kinds accepted from peers, which may run a newer release. */
@@ -34,13 +32,14 @@ const OVERHEAD_BYTES = 128
 export const TOMBSTONE_TTL_MS = 30 * DAY_MS
 
 /**
- * A tombstone that arrives more than this long after it was written is late. Shorter delays can be
+ * The replication delay after which a tombstone's TTL is renewed on arrival. Shorter delays can be
  * explained by clock skew or a restart.
  */
 const LATE_TOMBSTONE_MS = 3_600_000
 
 /**
- * The number of buckets for the legacy kinds. The later kinds use the same number, following them.
+ * The number of digest buckets per group. There are two groups: the record kinds that 0.2.0
+ * supports, and all newer kinds.
  */
 const GROUP_BUCKETS = 64
 const BUCKETS = 2 * GROUP_BUCKETS
@@ -69,7 +68,8 @@ export class RecordError extends CodedError<RecordErrorCode> {
  *     live ── expiresAtMs ──▶ inactive ── keptUntilMs ──▶ purgeable ── purge ──▶ removed
  *
  * A tombstone starts as `inactive`. A purgeable version is kept only in case the clock is wrong. It
- * is excluded from digests, and is sent only to nodes by whose clock it is not yet purgeable.
+ * is excluded from digests, and is sent only to nodes whose clocks have not reached its
+ * `keptUntilMs`.
  */
 type Phase = 'live' | 'inactive' | 'purgeable'
 
@@ -128,10 +128,13 @@ export class RecordSet {
    * it.
    */
   private readonly digests = new BigUint64Array(BUCKETS)
-  /** No record changes phase while the clock stays between these two times. */
+  /**
+   * The latest past phase transition of any record. `expire` has nothing to do between this time
+   * and `nextTransitionMs`.
+   */
   private lastTransitionMs = Number.NEGATIVE_INFINITY
   private nextTransitionMs = Number.POSITIVE_INFINITY
-  /** The highest counter that this set has ever held for a record of a legacy kind. */
+  /** The highest version counter seen so far. Covers only the record kinds in LEGACY_KINDS. */
   highestCounter = 0
   private readonly onVersionStored: VersionStoredCallback
 
@@ -191,10 +194,10 @@ export class RecordSet {
     const { kind, key, value, expiresAtMs } = record
     const previous = this.entry(kind, key)
     const counter = Math.max(nowMs, this.highestCounter + 1, (previous?.record.counter ?? 0) + 1)
-    // Retain the new version at least as long as the previous one would have been, or for 30 days
-    // if that had no expiry. Otherwise a node that missed this write could resurrect the previous
-    // version. If a fast clock has inflated the previous counter, the 30 days start from that
-    // counter, as `mayBeDeleted` expects.
+    // Retain the new version for at least as long as the previous version, or for 30 days if the
+    // previous version had no expiry. Otherwise a node that missed this write could resurrect the
+    // previous version. If a fast clock put the previous counter in the future, count the 30 days
+    // from that counter, as `mayBeDeleted` expects.
     const tombstoneExpiryMs = Math.max(nowMs, previous?.record.counter ?? 0) + TOMBSTONE_TTL_MS
     const previousKeptUntilMs =
       previous === undefined ? 0 : (previous.record.keptUntilMs ?? tombstoneExpiryMs)
@@ -225,12 +228,12 @@ export class RecordSet {
   }
 
   /**
-   * Stores the versions that are newer than those in the set, and returns them. With `isBounded`,
-   * new records that exceed the size limits are ignored.
+   * Merges records using last-writer-wins, and returns the versions that were stored. With
+   * `isBounded`, new records that exceed the size limits are ignored.
    *
-   * If a purgeable version meets an older version that is still retained, it has not reached every
-   * node, because a clock is wrong or a node was away. Its retention is extended so that it is
-   * replicated again.
+   * If the winning version is already purgeable but the losing version is not, the winner has not
+   * reached every node, because of a wrong clock or an offline node. Its retention is then extended
+   * so that it is replicated again.
    */
   merge(records: Iterable<SharedRecord>, nowMs: number, isBounded = true): SharedRecord[] {
     const stored: SharedRecord[] = []
@@ -265,8 +268,8 @@ export class RecordSet {
   }
 
   /**
-   * Returns new versions that retain these tombstones for another 30 days, if their kinds have
-   * room.
+   * Returns copies of the expired tombstones with their TTL extended by 30 days. Skips record kinds
+   * that have reached half of their size limit.
    */
   renewTombstones(records: readonly SharedRecord[], nowMs: number): SharedRecord[] {
     const hasRoom = (kind: string) => (this.kinds.get(kind)?.byteLength ?? 0) < KIND_BYTES_MAX / 2
@@ -276,8 +279,8 @@ export class RecordSet {
   }
 
   /**
-   * Extends the retention of a tombstone that arrives late. A node that has left in the meantime
-   * still holds the record, and relies on the tombstone lasting 30 days from when it left.
+   * Renews the TTL of a tombstone that arrives late. A node that went offline before the tombstone
+   * arrived still holds the record, and needs the tombstone to last 30 days from that point.
    */
   renewIfLate(incoming: SharedRecord, nowMs: number): SharedRecord {
     const existing = this.latest(incoming.kind, incoming.key)
@@ -299,12 +302,15 @@ export class RecordSet {
     if (entry !== undefined) this.remove(entry)
   }
 
-  /** The digest of the legacy kinds. It is equal on nodes that hold the same versions. */
+  /**
+   * The digest of the record kinds in LEGACY_KINDS. It is equal on nodes that hold the same
+   * versions.
+   */
   get digest(): string {
     return this.combineDigests(0, GROUP_BUCKETS)
   }
 
-  /** The digest of the later kinds, or '' if the set has no such records. */
+  /** The digest of the record kinds added after 0.2.0, or '' if the set has no such records. */
   get laterDigest(): string {
     const digest = this.combineDigests(GROUP_BUCKETS, BUCKETS)
     return digest === EMPTY_DIGEST ? '' : digest
@@ -332,7 +338,8 @@ export class RecordSet {
     )
     const records: SharedRecord[] = []
     let byteLength = 0
-    // A 0.2.0 node has no buckets for the later kinds.
+    // A 0.2.0 node sends only the first group of buckets, because it does not support the newer
+    // record kinds.
     const endBucket = peerDigests.length === GROUP_BUCKETS ? GROUP_BUCKETS : BUCKETS
     for (let bucket = Math.max(0, firstBucket); bucket < endBucket; bucket++) {
       const extra = retainedByPeer.filter((entry) => entry.bucket === bucket)
@@ -476,8 +483,8 @@ function resolveConflict(
 }
 
 /**
- * Returns the same version with a longer retention. It wins the tie-break on serialized form, but
- * loses to any later write.
+ * Returns a copy of the version with its retention extended by the tombstone TTL. The copy wins
+ * over the original in the tie-break, but loses to any later write.
  */
 function extendRetention(record: SharedRecord, nowMs: number): SharedRecord {
   return { ...record, keptUntilMs: nowMs + TOMBSTONE_TTL_MS }

@@ -34,7 +34,7 @@ test('RecordStore: a write or deletion has reached all reachable nodes by the ti
   expect(changes).toEqual(['tenant acme true', 'tenant acme false'])
 })
 
-test('RecordStore: a write reports the nodes that are missing it or cannot enforce it', async () => {
+test("RecordStore: a write's result lists the nodes that have not received the record or cannot enforce it", async () => {
   const cluster = new FakeCluster()
   const rule = kindOf('rule')
   const a = await cluster.start('a', { kinds: [...KINDS, rule] })
@@ -52,7 +52,7 @@ test('RecordStore: a write reports the nodes that are missing it or cannot enfor
   ])
 })
 
-test('RecordStore: with only legacy peers, a write waits until one of them has pulled it', async () => {
+test('RecordStore: if all peers run an older release, a write waits until a peer has pulled the record', async () => {
   const cluster = new FakeCluster()
   const [a, b] = [await cluster.start('a'), await cluster.start('b', { isOlder: true })]
   const written = a.put(BLOCK, 'shop', {}).then((outcome) => [outcome, keysOf(b, BLOCK)])
@@ -95,7 +95,7 @@ test('RecordStore: a node with peers but no cluster secret rejects writes', asyn
   await expect(joining.put(BLOCK, 'wiki', {})).rejects.toThrow('cluster.secret')
 })
 
-test('RecordStore: an expired record frees its slot and notifies its handler', async () => {
+test('RecordStore: an expired record no longer counts against the record limit, and its handler is notified', async () => {
   const changes: string[] = []
   const few = { ...BLOCK, budget: 1 }
   const alone = await new FakeCluster().start('a', { changes })
@@ -172,7 +172,7 @@ test('RecordStore: a failed snapshot leaves no temporary file behind', async () 
   expect(await readdir(folder)).toEqual(['records.json', 'records.log'])
 })
 
-test('RecordStore: a write that no node can persist rejects and is saved later', async () => {
+test('RecordStore: a write that no node can persist returns an error, but is saved later', async () => {
   const folder = await temporaryFolder()
   const logger = new RecordingLogger()
   const a = await new FakeCluster().start('a', { folder, logger })
@@ -203,23 +203,26 @@ const REVOCATION = { kind: 'revocation', key: 'k', counter: 1, nodeId: 'a', valu
 const LATER = { kind: 'certificate', key: 'shop', counter: 2, nodeId: 'a', value: { pem: '…' } }
 const MOVE_IT =
   'cannot be read; restore the directory from a backup, or move records.json and records.log ' +
-  'aside to start with the records of the other nodes'
+  'aside to resync the records from the other nodes'
 
 const fileWith = (...records: object[]) => JSON.stringify({ savedAtMs: Date.now(), records })
 
 test.each([
-  ['{"records":[hunter2', `${MOVE_IT}: it is not JSON`],
-  ['', `${MOVE_IT}: it is not JSON`],
-  ['null', `${MOVE_IT}: it is not an object`],
-  ['{}', `${MOVE_IT}: it has no list of records`],
-  ['{"records":[]}', `${MOVE_IT}: it has no savedAtMs timestamp`],
-  ['{"format":"one"}', `${MOVE_IT}: its format is not a positive integer`],
-  [fileWith(REVOCATION, { ...REVOCATION, counter: '1' }), `${MOVE_IT}: record 2 of 2 is damaged`],
-  [fileWith({ ...REVOCATION, value: {} }), `${MOVE_IT}: record 1 of 1 is damaged`],
-  [fileWith({ ...REVOCATION, value: undefined }), `${MOVE_IT}: record 1 of 1 is damaged`],
-  ['{"format":2}', 'has format 2, and this release reads format 1; run the release that wrote it'],
+  ['{"records":[hunter2', `${MOVE_IT}: the content is not valid JSON`],
+  ['', `${MOVE_IT}: the content is not valid JSON`],
+  ['null', `${MOVE_IT}: the content is not a JSON object`],
+  ['{}', `${MOVE_IT}: the "records" array is missing`],
+  ['{"records":[]}', `${MOVE_IT}: the "savedAtMs" timestamp is missing`],
+  ['{"format":"one"}', `${MOVE_IT}: the "format" property must be a positive integer`],
+  [fileWith(REVOCATION, { ...REVOCATION, counter: '1' }), `${MOVE_IT}: record 2 of 2 is corrupt`],
+  [fileWith({ ...REVOCATION, value: {} }), `${MOVE_IT}: record 1 of 1 is corrupt`],
+  [fileWith({ ...REVOCATION, value: undefined }), `${MOVE_IT}: record 1 of 1 is corrupt`],
+  [
+    '{"format":2}',
+    'has format 2, but this release supports only format 1; run the release that wrote the file',
+  ],
 ])(
-  'RecordStore: fails to load invalid file %# and does not overwrite it',
+  'RecordStore: fails to load an invalid file and does not overwrite it (case %#)',
   async (text, message) => {
     const folder = await temporaryFolder()
     const path = join(folder, 'records.json')
@@ -262,7 +265,7 @@ test.each(['{"atMs":1,"rec\n', lineWith(1, { kind: 'tenant' })])(
   async (damaged) => {
     const log = damaged + lineWith(Date.now(), tenant('acme', 1))
     const folder = await folderWith(fileWith(), log)
-    await expect(new FakeCluster().start('a', { folder })).rejects.toThrow('line 1 of 2 is damaged')
+    await expect(new FakeCluster().start('a', { folder })).rejects.toThrow('line 1 of 2 is corrupt')
     expect(await readFile(join(folder, 'records.log'), 'utf8')).toBe(log)
   },
 )
@@ -325,7 +328,8 @@ test.each([
     async (folder: string) => void (await new FakeCluster().start('b', { folder })),
   ],
 ])(
-  'RecordStore: a long-absent node that meets %s does not resurrect deleted records',
+  'RecordStore: a node that was offline beyond the tombstone TTL and then meets %s does not ' +
+    'resurrect deleted records',
   async (_, before) => {
     const folder = await folderOf(LONG_MS, 'acme', 'gone')
     await before(folder)
@@ -344,7 +348,7 @@ test.each([
   },
 )
 
-test('RecordStore: a new node does not replicate deleted records back to a witness', async () => {
+test('RecordStore: a new node that synced from a stale peer does not resurrect deleted records on an up-to-date peer', async () => {
   const cluster = new FakeCluster()
   const a = await cluster.start('a', { folder: await folderOf(0) })
   await cluster.start('b', { folder: await folderOf(LONG_MS, 'gone') })
@@ -366,7 +370,7 @@ test('RecordStore: a cluster that was fully stopped loses no records when a new 
   for (const node of nodes) expect(keysOf(node)).toEqual(['acme', 'globex'])
 })
 
-test('RecordStore: of two long-absent nodes, the one that stopped later wins', async () => {
+test('RecordStore: when two nodes were offline beyond the tombstone TTL, the state of the node that stopped later wins', async () => {
   const cluster = new FakeCluster()
   const a = await cluster.start('a', { folder: await folderOf(LONG_MS, 'acme') })
   const b = await cluster.start('b', { folder: await folderOf(2 * LONG_MS, 'acme', 'gone') })

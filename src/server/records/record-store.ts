@@ -145,8 +145,8 @@ export class RecordStore {
   }
 
   /**
-   * Registers kinds with their change handlers. Call this before `load`. A kind may have several
-   * handlers.
+   * Registers record kinds with their change handlers. Call this before `load`. A kind may have
+   * several handlers.
    */
   handle(...handlers: readonly RecordHandler[]): void {
     this.replica.handle(...handlers)
@@ -177,7 +177,10 @@ export class RecordStore {
     return latest?.value === undefined ? latest?.counter : undefined
   }
 
-  /** Like `get`, but also works for kinds that this node does not know. */
+  /**
+   * Returns an active record by ID. Unlike `get`, this also works for record kinds that are not
+   * registered.
+   */
   getActive({ kind, key }: Pick<SharedRecord, 'kind' | 'key'>): SharedRecord | undefined {
     return this.replica.set.get(kind, key, this.nowMs)
   }
@@ -348,8 +351,8 @@ export class RecordStore {
     if (overwrites) await this.readForSwap(LEASE, 'restore')
     const { set, kinds } = this.replica
     const getLimit = (kind: string) => kinds.get(kind)?.kind.budget ?? Number.POSITIVE_INFINITY
-    // Report the skip counts from the first plan. If the backend retries, later plans count the
-    // records already written as unchanged.
+    // Report the skip counts from the first attempt. On a retry, the records that were already
+    // written would be counted as unchanged.
     let firstPlan: RestorePlan | undefined
     const result = await this.backend.write(() => {
       const target = { set, nodeId: this.options.nodeId, nowMs: this.nowMs, getLimit }
@@ -391,7 +394,7 @@ export class RecordStore {
     const { options } = this
     for (let attempt = 0; this.database?.hasRead === false && this.state === 'running'; attempt++) {
       if (await this.pullFromReadyPeer()) break
-      if (attempt === 0) options.logger.warn('waiting for the database, or for a node that serves')
+      if (attempt === 0) options.logger.warn('waiting to load records from the database or from a ready node')
       await options.timers.wait(TICK_MS)
     }
     this.replica.hasFinishedStartup = true
@@ -447,7 +450,8 @@ export class RecordStore {
   }
 
   /**
-   * Pulls from serving peers until one has finished starting. Resolves with whether there was one.
+   * Pulls records from each serving peer until it finds one that has finished starting. Resolves
+   * with true if it found such a peer.
    */
   private async pullFromReadyPeer(): Promise<boolean> {
     const { replicator } = this

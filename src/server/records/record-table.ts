@@ -10,16 +10,16 @@ export const ROWS_MAX = 500
 /** A node's read position in the table. */
 export interface Cursor {
   /**
-   * Identifies the server instance and the tables' files. It changes after a restart, failover,
-   * restore or TRUNCATE, any of which may lose commits, reuse their revisions or change the tables'
-   * owner.
+   * Identifies the PostgreSQL server instance and the tables' data files. It changes after a
+   * restart, failover, restore or TRUNCATE. Any of these invalidates the cursor, because commits
+   * may be lost, revisions reused, or the tables owned by another cluster.
    */
   readonly lineage: string
   /** The highest revision that the node has read. */
   readonly revision: number
   /**
-   * The start of the table's history (see history.ts). Infinite until a node has populated the
-   * table.
+   * The creation time of the oldest replica that has uploaded its records to the table. Infinity
+   * until the table is populated.
    */
   readonly sinceMs: number
 }
@@ -30,7 +30,8 @@ interface Changes {
   readonly records: readonly SharedRecord[]
   readonly cursor: Cursor
   /**
-   * Whether the old cursor was invalid. If so, nothing was read and the new cursor is at the start.
+   * True if the previous cursor was invalid. No records are returned, and the new cursor points to
+   * the start of the table.
    */
   readonly isReset: boolean
   /** The database's current time (Unix time in ms). */
@@ -93,8 +94,8 @@ interface ChangedRow {
 export class RecordTable {
   private readonly database: Database
   /**
-   * Set from when corruption is detected until it is repaired. The repair may lose rows, so it
-   * resets the cursor.
+   * True while detected corruption has not been repaired. The cursor is reset after the repair,
+   * because rows may have been lost.
    */
   private wasCorrupt = false
 
@@ -123,8 +124,8 @@ export class RecordTable {
       throw new DatabaseError(
         'damaged',
         `the row of piko_records with revision ${revision} is damaged`,
-        `run DELETE FROM piko_records WHERE revision = ${revision}; a node that still holds the ` +
-          'record writes it back',
+        `run DELETE FROM piko_records WHERE revision = ${revision}; any node that still has ` +
+          'the record will upload it again',
       )
     })
     if (!isValid || this.wasCorrupt) {
@@ -161,7 +162,7 @@ export class RecordTable {
     return records.filter((_, index) => writtenIds.has((ids[index] as Buffer).toString('hex')))
   }
 
-  /** Records that the table holds all records of a node whose history starts at `sinceMs`. */
+  /** Marks the table as populated with all records of a replica that was created at `sinceMs`. */
   async markPopulatedSince(sinceMs: number, cursor: Cursor): Promise<void> {
     await this.database.query(
       `UPDATE piko_head head SET since_ms = least(since_ms, $2) WHERE ${LINEAGE} = $1`,
@@ -192,7 +193,8 @@ export class RecordTable {
     throw new DatabaseError(
       'damaged',
       'piko_head has not exactly one row, or is behind the records',
-      'grant the user INSERT and DELETE on piko_head so that the node can repair it',
+      'grant the database user INSERT and DELETE on piko_head so that the node can repair ' +
+        'the table',
     )
   }
 }

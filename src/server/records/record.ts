@@ -3,9 +3,9 @@ import { isObject, shapeValidator } from '../../std/shape.ts'
 import type { RecordKind } from './record-kind.ts'
 
 /**
- * The record kinds that 0.2.0 knows, called *legacy kinds*. All others are *later kinds*. The
- * digest under the `records` gossip key covers only the legacy kinds, because a 0.2.0 node drops
- * any other kind and could never match a digest that included one.
+ * The record kinds that release 0.2.0 supports. The digest under the `records` gossip key covers
+ * only these, because a 0.2.0 node drops newer kinds and its digest would otherwise never match.
+ * Newer kinds (called *later kinds*) have a separate digest.
  */
 export const LEGACY_KINDS: readonly string[] = ['tenant', 'block', 'revocation', 'share', 'capture']
 
@@ -13,7 +13,7 @@ export type RecordValue = Readonly<Record<string, unknown>>
 
 /** One version of a record, in the form that nodes exchange and store. */
 export interface SharedRecord {
-  /** The name of a RecordKind. Nodes store and forward kinds that they do not know. */
+  /** The name of a RecordKind. Nodes also store and forward records of unknown kinds. */
   readonly kind: string
   readonly key: string
   /**
@@ -117,7 +117,8 @@ function parseStrict(parsed: unknown, findKind: KindLookup): SharedRecord | unde
   const record = parseShape(parsed)
   if (record === undefined) return undefined
   const { kind, key, counter, nodeId, value, expiresAtMs, keptUntilMs } = record
-  // A tombstone always has `keptUntilMs`, so a record with neither that nor a value is corrupt.
+  // Every record has a value or, if it is a tombstone, a `keptUntilMs`. A record with neither is
+  // corrupt.
   if (!KIND_PATTERN.test(kind) || !isRecordKey(key) || (value ?? keptUntilMs) === undefined)
     return undefined
   if (value !== undefined && !isValidValue(findKind(kind), value)) return undefined

@@ -8,7 +8,7 @@ import {
 
 const of = (nodeId, counter) => ({ floor: 0, writers: [{ nodeId, counter }] })
 
-test('ReplacedVersions: tracks a separate bound for each writer', () => {
+test('ReplacedVersions: tracks a separate version watermark for each writer', () => {
   const both = [of('a', 7), of('b', 3), of('a', 5)].reduce(mergeReplacedVersions)
   const covered = (nodeId) =>
     [3, 7, 8].filter((counter) => coversVersion(both, { nodeId, counter }))
@@ -16,7 +16,7 @@ test('ReplacedVersions: tracks a separate bound for each writer', () => {
   expect(parseReplaced(JSON.parse(JSON.stringify(both)))).toEqual(both)
 })
 
-test('ReplacedVersions: stays bounded in size and still covers the writers that it evicts', () => {
+test('ReplacedVersions: stays bounded in size, and still treats the versions of evicted writers as replaced', () => {
   const versions = Array.from({ length: 100 }, (_, i) => ({ nodeId: `n${i}`, counter: i + 1 }))
   const all = versions
     .map(({ nodeId, counter }) => of(nodeId, counter))
@@ -25,7 +25,7 @@ test('ReplacedVersions: stays bounded in size and still covers the writers that 
   expect(versions.every((version) => coversVersion(all, version))).toBe(true)
 })
 
-test('parseReplaced: returns undefined for a malformed vector, which is treated as covering everything', () => {
+test('parseReplaced: returns undefined for a malformed version vector, so all versions are treated as replaced', () => {
   for (const value of [undefined, { floor: 0 }, { floor: 0, writers: [{ nodeId: 'a' }] }]) {
     expect(parseReplaced(value)).toBeUndefined()
   }

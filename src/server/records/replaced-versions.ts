@@ -2,29 +2,32 @@ import { shapeValidator } from '../../std/shape.ts'
 import type { SharedRecord } from './record.ts'
 
 /**
- * An upper bound on the versions that a replica has superseded, which outlives the tombstones
- * themselves. A version above the bound cannot have been deleted on that replica, so if it is
- * missing, it never arrived.
+ * A version vector that bounds the record versions that a replica has overwritten or deleted. It is
+ * kept after the tombstones are purged. If the replica lacks a version above this bound, that
+ * version was never received, rather than deleted.
  *
- * This is a version vector. It works because each writer's counters increase, and because a replica
- * adopts another's vector only together with all its records. Only versions without an expiry are
+ * This works because each writer's counters increase, and because a replica merges another
+ * replica's vector only together with all of its records. Only versions without an expiry are
  * tracked: any other version is purged no later than the version that replaced it.
  */
 export interface ReplacedVersions {
   /**
-   * A bound that applies to all writers. It is the conservative fallback for writers that are not
-   * listed.
+   * The default version counter bound, which applies to every writer, including those not listed in
+   * `writers`.
    */
   readonly floor: number
-  /** Per-writer bounds above the floor, for the writers with the highest counters. */
+  /**
+   * Per-node version counter bounds that exceed `floor`. Only the nodes with the highest counters
+   * are listed.
+   */
   readonly writers: readonly Writer[]
 }
 
 type Writer = Pick<SharedRecord, 'nodeId' | 'counter'>
 
 /**
- * Limits the vector's size, because every log line includes it and a node with a random ID becomes
- * a new writer on each restart.
+ * The maximum number of version vector entries. Every write-ahead log line includes the vector, and
+ * a node with a random ID adds an entry on each restart.
  */
 const WRITERS_MAX = 24
 

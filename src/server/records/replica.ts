@@ -17,7 +17,7 @@ import { type RecordStorage, RecordSaver } from './record-saver.ts'
 import { RecordSet } from './record-set.ts'
 import { type RecordParser, type RecordValue, type SharedRecord, parseRecord } from './record.ts'
 
-/** How long workers keep the temporary tombstone that represents a dropped record. */
+/** The TTL of the temporary tombstone that tells worker processes to drop a record. */
 const DROP_TOMBSTONE_TTL_MS = 60_000
 
 const DISK_FULL_CODES: ReadonlySet<string | undefined> = new Set(['ENOSPC', 'EDQUOT'])
@@ -84,9 +84,9 @@ export class Replica {
   }
 
   /**
-   * Reads the storage and rewrites it, so that startup fails on a read-only disk. A disk that
-   * filled up while the node was running does not fail startup, since the node would have kept
-   * running without the restart.
+   * Loads the records from disk and writes a new snapshot, which makes startup fail on a read-only
+   * disk. A full disk does not fail startup if saved records exist, because it would not have
+   * stopped a running node either.
    */
   async load(): Promise<void> {
     const { storage, logger } = this.options
@@ -94,15 +94,15 @@ export class Replica {
     const saved = await storage.read(this.parse)
     const { records = [] } = saved ?? {}
     if (saved !== undefined) this.history.restore(saved.history, saved.savedAtMs)
-    // Merge without a size limit, or the next snapshot would erase whatever did not fit. Merge as
-    // of time 0, so that a tombstone past its `keptUntilMs` still removes the version before it.
+    // Merge without a size limit, or the next snapshot would erase the records that did not fit.
+    // Pass time 0, so that even an expired tombstone overrides the older version of its record.
     this.set.merge(records, 0, false)
     this.expire()
     this.notify([...this.set.all()])
     const unknown = new Set(records.map(({ kind }) => kind).filter((kind) => !this.kinds.has(kind)))
     if (unknown.size > 0) {
       const logFields = { path: storage.path, kinds: [...unknown].join(', ') }
-      logger.warn('records of unknown kinds are kept, but have no effect here', logFields)
+      logger.warn('records of unknown kinds are stored but have no effect on this node', logFields)
     }
     const history = () => this.history.value
     const content = () => ({
@@ -114,8 +114,8 @@ export class Replica {
       () => true,
       (cause: unknown) => {
         if (saved !== undefined && DISK_FULL_CODES.has(errorCode(cause))) return false
-        const remedy = 'free space on the disk of state_dir, or make it writable'
-        throw new Error(`${storage.path} cannot be written; ${remedy}`, { cause })
+        const remedy = 'free up disk space for state_dir, or make the directory writable'
+        throw new Error(`failed to write ${storage.path}; ${remedy}`, { cause })
       },
     )
     this.saver = new RecordSaver({ storage, content, history, nowMs: () => this.nowMs, logger })
@@ -128,7 +128,10 @@ export class Replica {
     this.saver?.tick()
   }
 
-  /** Builds the next version of a record. Throws a RecordError if readers would reject it. */
+  /**
+   * Builds the next version of a record. Throws a RecordError if it would fail validation when read
+   * back.
+   */
   draft(
     { name: kind, budget }: RecordKind<object>,
     key: string,
@@ -167,11 +170,14 @@ export class Replica {
     this.set.purge(this.nowMs)
   }
 
-  /** Drops records whose tombstones this node has missed. */
+  /**
+   * Drops records that were deleted while this node was offline, and whose tombstones have since
+   * been purged.
+   */
   drop(dropped: readonly SharedRecord[]): void {
     if (dropped.length === 0) return
     const kinds = [...new Set(dropped.map(({ kind }) => kind))].join(', ')
-    const text = 'dropped records that the cluster deleted while this node was away'
+    const text = 'dropped records that were deleted from the cluster while this node was offline'
     this.options.logger.warn(text, { records: dropped.length, kinds })
     for (const record of dropped) this.set.drop(record)
     this.notify(dropped)

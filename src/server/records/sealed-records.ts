@@ -20,7 +20,8 @@ export function sealRecords(records: readonly object[], key: string): string {
 }
 
 /**
- * Decrypts the result of `sealRecords`. Throws if the key is wrong or the data was tampered with.
+ * Decrypts the result of `encryptRecords`. Throws if the key is wrong or the data was tampered
+ * with.
  */
 export function openRecords(sealed: string, key: string): object[] {
   const bytes = Buffer.from(sealed, 'base64')

@@ -56,30 +56,30 @@ export class StateFile {
     const text = await this.readText()
     if (text === undefined) return undefined
     const parsed = tryParseJson(text)
-    if (parsed === undefined) throw this.createCorruptionError('it is not JSON')
+    if (parsed === undefined) throw this.createCorruptionError('the content is not valid JSON')
     if (typeof parsed !== 'object' || parsed === null)
-      throw this.createCorruptionError('it is not an object')
+      throw this.createCorruptionError('the content is not a JSON object')
     const { format = 1, checksum, ...content } = parsed as Record<string, unknown>
     if (typeof format !== 'number' || !Number.isSafeInteger(format) || format < 1) {
-      throw this.createCorruptionError('its format is not a positive integer')
+      throw this.createCorruptionError('the "format" property must be a positive integer')
     }
     if (format <= STATE_FORMAT) {
       if (checksum === undefined || hasValidChecksum(text.trimEnd())) return content
       throw this.createCorruptionError(
-        'its checksum does not match (if you edited the file, remove the "checksum" property)',
+        'checksum mismatch (if you edited the file, remove the "checksum" property)',
       )
     }
     throw new StateFileError(
       'newer-format',
-      `the state file ${this.path} has format ${format}, and this release reads format ` +
-        `${STATE_FORMAT}; run the release that wrote it, or move the file aside to start ` +
-        'without it',
+      `the state file ${this.path} has format ${format}, but this release supports only ` +
+        `format ${STATE_FORMAT}; run the release that wrote the file, or move the file aside ` +
+        'to start without it',
     )
   }
 
   /**
-   * Builds the error for invalid content. `error` must not quote the content, which may contain
-   * keys.
+   * Builds the error for a corrupt file. `error` must not quote the file's content, which may
+   * contain secret keys.
    */
   createCorruptionError(error: string): StateFileError {
     const { remedy = 'move it aside to start without it, or restore it from a backup' } =
@@ -89,9 +89,9 @@ export class StateFile {
   }
 
   /**
-   * Resolves once the content is on disk. Batched calls share the first call's `content` function,
-   * so it must return the state as of when the write starts. Arrays in the content are read during
-   * the write and must not be mutated.
+   * Writes the file and resolves after the fsync. `content` must return the latest state, because
+   * concurrent calls are batched and only the first call's function is used. Arrays in the content
+   * are serialized incrementally and must not be mutated during the write.
    */
   async write(content: () => object): Promise<void> {
     return this.writes.run(async () => {
@@ -135,7 +135,8 @@ export class StateFile {
       }
       await rename(temporary, this.path)
     } catch (error) {
-      // On a full disk, the partial file would use up the last free space.
+      // Remove the partial temporary file, which would otherwise use up the remaining space on a
+      // full disk.
       await rm(temporary, { force: true }).catch(() => {})
       throw error
     }

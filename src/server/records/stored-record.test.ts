@@ -46,7 +46,7 @@ test('toStoredRecord: rejects a lease whose duration is NaN', async () => {
   await expect(a.lease('orders', 'a', Number.NaN)).rejects.toThrow('untilMs is NaN')
 })
 
-test('RecordStore: accepts a batch that fills the record limit and rejects one that exceeds it entirely', async () => {
+test('RecordStore: accepts a batch that reaches the record limit, and rejects a whole batch that would exceed it', async () => {
   const few = { ...BLOCK, budget: 3 }
   const a = await new FakeCluster().start('a')
   const put = (keys) =>

@@ -3,7 +3,8 @@ import type { Replica } from './replica.ts'
 import type { StateFile } from './state-file.ts'
 
 /**
- * How many previous node IDs a `state_dir` remembers, in addition to those that are still members.
+ * The maximum number of previous node IDs kept in the voter state. IDs that are still in the voter
+ * set are always kept.
  */
 const PREVIOUS_IDS_MAX = 8
 
@@ -30,17 +31,17 @@ export interface Proposal {
    * consensus).
    */
   readonly former?: readonly string[] | undefined
-  /** The record versions to write. No replica applies them until the proposal is committed. */
+  /** The record versions to write. They are applied only after the proposal is committed. */
   readonly records: readonly unknown[]
 }
 
 /** The acceptor state that a node persists in its `state_dir`. */
 interface VoterState {
-  /** The node IDs that this directory has voted under, ending with the current one. */
+  /** All node IDs that have voted using this `state_dir`, with the current ID last. */
   readonly ids: readonly string[]
   /** The highest ballot promised. The voter rejects any request with a lower ballot. */
   readonly promised?: Ballot | undefined
-  /** The last proposal accepted. The voter has the records of all commits before it. */
+  /** The last accepted proposal. This voter has applied all commits that precede it. */
   readonly accepted?: Proposal | undefined
 }
 
@@ -49,7 +50,10 @@ export interface Vote extends VoterState {
   readonly nodeId: string
   readonly phase: 'starting' | 'serving' | 'stopping'
   readonly hasDisk: boolean
-  /** Whether the node suspects that the cluster has nodes that it has never heard from. */
+  /**
+   * Whether the cluster may contain nodes that this voter has not discovered. If so, it must not
+   * bootstrap consensus.
+   */
   readonly isInDoubt: boolean
 }
 
@@ -90,7 +94,7 @@ export class Voter {
     const content = await file.read()
     const loaded = content === undefined ? { ids: [] } : parseVoterState(content)
     if (loaded === undefined)
-      throw file.createCorruptionError('it does not contain valid voter state')
+      throw file.createCorruptionError('the voter state is invalid')
     const { nodeId } = this.options
     const { members = [], former = [] } = loaded.accepted ?? {}
     const ids = loaded.ids
@@ -103,16 +107,16 @@ export class Voter {
   }
 
   /**
-   * Promises a ballot and resolves once that is persisted. Rejects if an equal or higher ballot was
-   * promised.
+   * Handles a Paxos prepare request: persists a promise to reject ballots lower than `ballot`.
+   * Rejects if an equal or higher ballot was already promised.
    */
   async promise(ballot: Ballot): Promise<void> {
     await this.save(ballot, this.state.accepted)
   }
 
   /**
-   * Accepts a proposal. `previous` is the preceding ballot, if the proposer knows that it was
-   * committed.
+   * Handles a Paxos accept request: catches up on earlier commits, then persists the proposal.
+   * `previous` is the preceding ballot, if the proposer knows that it was committed.
    */
   async accept(proposal: Proposal, previous: Ballot | undefined): Promise<void> {
     await this.catchUp(proposal.stamp.nodeId, previous)
@@ -139,7 +143,8 @@ export class Voter {
   }
 
   /**
-   * Applies the records of a committed proposal, even those that a fast clock considers purgeable.
+   * Applies the records of a committed proposal to the local replica. This includes records that
+   * appear expired because the local clock is fast.
    */
   async applyCommitted(records: readonly unknown[]): Promise<void> {
     const { replica } = this.options
@@ -147,7 +152,10 @@ export class Voter {
     await replica.merge(parsed, false)
   }
 
-  /** Stops voting, because another process may take over the directory from now on. */
+  /**
+   * Stops voting and waits for the pending write. After this, another process may take over the
+   * `state_dir`.
+   */
   async close(): Promise<void> {
     this.isClosed = true
     await this.pendingWrite?.catch(() => {})

@@ -24,7 +24,9 @@ interface FirstResponseOptions {
   readonly kind: TrafficKind
   /** The first bytes of the request. */
   readonly start: Buffer
-  /** Whether another upstream on this node may be able to reach the service. */
+  /**
+   * Whether this node has another upstream for the endpoint that the request could be retried on.
+   */
   readonly hasSibling: () => boolean
   readonly connections: AbandonedConnections<TrackedConnection>
   /** The tracing span, if the request is sampled. */
@@ -48,10 +50,10 @@ function isSwitchingProtocols(response: Uint8Array): boolean {
 }
 
 /**
- * Waits for the event that determines the relay verdict, while the request bytes are already being
- * forwarded. That event is the first byte of the upstream's response or, for a TCP connection, the
- * agent's confirmation that it reached the service. For agents that cannot confirm, accepting the
- * stream is enough. After that, the splice handles the tunnel stream directly.
+ * Determines the status byte (RelayVerdict) for a relayed request, while the request is already
+ * being forwarded to the tunnel. An HTTP request is accepted on the first response byte. A TCP
+ * connection is accepted when the agent confirms that it connected to the service or, for agents
+ * that cannot confirm, when the stream opens. The two streams are then spliced directly.
  */
 export class FirstResponse implements StreamHandler {
   private readonly relay: Stream
@@ -120,9 +122,10 @@ export class FirstResponse implements StreamHandler {
   }
 
   /**
-   * Called when the tunnel stops responding. A request that the relaying node can retry (see
-   * `Attempts.silent`) is failed as if the tunnel had closed. The head counts towards the body size
-   * limit here, so a request that cannot be retried is never failed.
+   * Called when the tunnel becomes unresponsive. If the relaying node can retry the request (see
+   * `Attempts.silent`), it is failed as if the tunnel had closed. The retry buffer check is
+   * conservative because it includes the request head, so a request that cannot be retried is never
+   * failed.
    */
   silent(error: YamuxError): void {
     const isReplayable = this.relay.receivedBytes <= RETRY_BUFFER_BYTES_MAX
@@ -152,8 +155,8 @@ export class FirstResponse implements StreamHandler {
   }
 
   /**
-   * Tracks the connection so that shutdown can clean it up, since the client may half-close and
-   * keep reading.
+   * Tracks the connection so that shutdown can close it. A half-closed connection could otherwise
+   * stay open while the client keeps reading.
    */
   private watchConnection(splicedTunnel: SplicedTunnel): void {
     this.connection = new RelayedConnection(this.relay, splicedTunnel.tunnel, this.connections)
@@ -170,11 +173,11 @@ export class FirstResponse implements StreamHandler {
 }
 
 /**
- * Sends a verdict saying that the request was not processed, followed by the reason. Older nodes
- * read only the verdict.
+ * Rejects a relayed request by sending a status byte and a reason. Older nodes read only the status
+ * byte.
  */
 export function refuse(relay: Stream, verdict: RelayVerdict, reason = ''): void {
-  // Discard the rest of the request, which keeps arriving until the peer has read the verdict.
+  // Discard the rest of the request, which keeps arriving until the peer has read the rejection.
   relay.attach(NOOP_STREAM_HANDLER)
   relay.write(Buffer.from([verdict, ...Buffer.from(reason, 'latin1')]))
   relay.end()
@@ -207,7 +210,10 @@ class RelayedConnection implements TrackedConnection {
     }
   }
 
-  /** Also true if the service has closed, since there is then no reason to wait for the client. */
+  /**
+   * Whether the client has half-closed the connection. Also true if the service has closed, since
+   * there is then no reason to wait for the client.
+   */
   get hasClientEnded(): boolean {
     return this.relay.peerEnded || this.hasServiceClosed
   }
@@ -228,7 +234,7 @@ class RelayedConnection implements TrackedConnection {
 
   /**
    * Handles a tunnel stream reset. An agent without half-close support closes both directions at
-   * once, while a client that supports half-close is left to close its own direction.
+   * once. In that case the client receives a FIN and may close its own side later.
    */
   private handleTunnelReset(error: YamuxError, handler: StreamHandler): void {
     if (error.code !== 'ended' || this.relay.peerEnded) {

@@ -3,14 +3,17 @@ import { decodeLatin1, encodeLatin1 } from '../../net/http/latin1.ts'
 import type { YamuxError } from '../../yamux/errors.ts'
 import type { Stream, StreamHandler } from '../../yamux/session.ts'
 
-/** Far larger than any request head that the relaying node accepts from a client. */
+/**
+ * The maximum buffered request head size. It is far above the limit that the relaying node enforces
+ * on clients.
+ */
 const HEAD_BYTES_MAX = 16 * 1024 * 1024
 const HEAD_END = '\r\n\r\n'
 
 /**
  * Converts a relayed request to plain HTTP/1.1 for a listener that does not support
- * `late-trailers`. This happens on the owner, because the relaying node cannot know which listener
- * will get the request. It sits in front of the splice between the two streams.
+ * `late-trailers`. The receiving node does this, because the relaying node does not know which
+ * listener will get the request. The converted bytes are passed on to the splice handler.
  */
 export class PlainRequest implements StreamHandler {
   private readonly relay: Stream

@@ -24,7 +24,7 @@ test.each([
   [{ step: 'pinned', connectionId: ID }, 3],
   [{ step: 'single' }, 4],
   [{ step: 'over', connectionId: ID }, 5],
-] as const)('preamble: round-trips the pinning state %j', (pinning, kind) => {
+] as const)('relay preamble: round-trips the connection pinning state %j', (pinning, kind) => {
   const bytes = encodePreamble({ ...PLAIN, pinning })
   expect(bytes[4]).toBe(kind)
   const read = { kind: 'preamble', preamble: { ...PLAIN, pinning }, byteLength: bytes.length }
@@ -74,10 +74,12 @@ test('preamble: round-trips any preamble regardless of the bytes that follow', (
 test('preamble: refuses to encode a name that exceeds the length limit', () => {
   const preamble = { tenantId: '', clientAddress: '', kind: 'request' } as const
   const routeKey = asRouteKey('x'.repeat(ROUTE_KEY_BYTES_MAX + 1))
-  expect(() => encodePreamble({ ...preamble, routeKey })).toThrow('measured')
+  expect(() => encodePreamble({ ...preamble, routeKey })).toThrow(
+    'tenant ID must fit in the preamble',
+  )
   expect(() =>
     encodePreamble({ ...preamble, routeKey: asRouteKey(''), tenantId: routeKey }),
-  ).toThrow('measured')
+  ).toThrow('tenant ID must fit in the preamble')
 })
 
 test('preamble: truncates a long client address to 255 bytes', () => {

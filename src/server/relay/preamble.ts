@@ -7,14 +7,17 @@ import { ROUTE_KEY_BYTES_MAX } from '../../net/endpoint-id.ts'
 import type { TrafficKind } from '../upstreams/upstream.ts'
 
 /**
- * The header at the start of a relayed stream. It lets the owner route the request without parsing
- * HTTP.
+ * The header at the start of a relayed stream. It lets the receiving node route the request without
+ * parsing HTTP.
  */
 export interface RelayPreamble {
   readonly routeKey: RouteKey
   /** The tenant ID, or '' for the default tenant. */
   readonly tenantId: string
-  /** The client that the owner charges buffered bytes to. Truncated to 255 bytes. */
+  /**
+   * The client's address, used for per-client buffer accounting on the receiving node. Truncated to
+   * 255 bytes.
+   */
   readonly clientAddress: string
   readonly kind: TrafficKind
   /** Set if the request uses connection-based authentication, which pins it to one tunnel. */
@@ -35,13 +38,14 @@ export interface RelayPreamble {
 }
 
 /**
- * Tells the owner how to pin a request that uses connection-based authentication:
+ * Tells the receiving node how to pin a request that uses connection-based authentication:
  *
- * - first: authentication starts, on any tunnel whose agent keeps client connections separate.
- * - pinned: authentication has started. The request must use the same tunnel as the connection's
- *   earlier requests, or be refused.
- * - over: the client connection has closed, and no request follows.
- * - single: no state may be bound to the client connection.
+ * - first: the request starts authentication. It may use any tunnel whose agent isolates client
+ *   connections.
+ * - pinned: the request must use the same tunnel as earlier requests on the client connection, or
+ *   be refused.
+ * - over: the client connection has closed, so the pin is released. No request follows.
+ * - single: the request must not leave any state bound to the client connection.
  */
 export type RelayedPin =
   | { readonly step: 'first' | 'pinned' | 'over'; readonly connectionId: string }
@@ -62,7 +66,10 @@ const PIN_STEPS = ['first', 'pinned', 'single', 'over'] as const
 const CONNECTION_ID_BYTES = 16
 /** The kind value for an RPC. Sent only to nodes that advertise `node-calls`. */
 const CALL_KIND = 6
-/** The kind value for a connection with a target. Sent only to nodes that advertise `targets`. */
+/**
+ * The preamble kind for a TCP connection that names its destination host and port. Sent only to
+ * nodes that advertise `targets`.
+ */
 const TARGET_KIND = 7
 
 /** Flag for a traced request. Sent only to nodes that advertise `relays-traces`. */
@@ -119,7 +126,7 @@ export function encodePreamble(preamble: RelayPreamble): Uint8Array {
   const longest = Math.max(endpoint.length, tenant.length)
   assert(
     longest <= STRING_BYTES_MAX,
-    'route key and tenant ID lengths must have been validated on input',
+    'the route key and tenant ID must fit in the preamble',
   )
   const address = Buffer.from(preamble.clientAddress).subarray(0, STRING_BYTES_MAX)
   const strings = [endpoint, tenant, address]
@@ -223,14 +230,15 @@ export function decodePreamble(bytes: Uint8Array): PreambleProgress {
 }
 
 /**
- * The first byte of a relayed response, which says whether an upstream on the owner accepted the
- * request.
+ * The status byte at the start of a relayed response.
  *
- * - `declined`: the upstream cannot reach its service.
- * - `sibling`: like `declined`, but another upstream on that node may be able to.
- * - `forbidden`: no upstream may have the request. Older nodes treat this as `refused`.
+ * - `taken`: an upstream on the receiving node accepted the request.
+ * - `refused`: no upstream on that node accepted the request.
+ * - `declined`: the upstream failed to connect to its service.
+ * - `sibling`: like `declined`, but that node has another upstream to retry on.
+ * - `forbidden`: the request is not allowed on any upstream. Older nodes treat this as `refused`.
  *
- * These three may be followed by a reason string, which older nodes do not read.
+ * The last three may be followed by a reason string, which older nodes ignore.
  */
 export const RelayVerdict = { taken: 0, refused: 1, declined: 2, sibling: 3, forbidden: 4 } as const
 export type RelayVerdict = (typeof RelayVerdict)[keyof typeof RelayVerdict]

@@ -91,7 +91,7 @@ async function sendBack(relay: RelaySessions, preamble: RelayPreamble = PREAMBLE
   })
 }
 
-test('RelaySessions: refuses a request that is in transit when the owner starts draining', async () => {
+test('RelaySessions: a request in transit is refused if the destination node starts draining', async () => {
   const { owner, relay, connected } = await twoNodes()
   relay.upstream(NODE, PREAMBLE, () => {})
   await connected
@@ -100,14 +100,14 @@ test('RelaySessions: refuses a request that is in transit when the owner starts 
   expect(await fate).toBe('refused')
 })
 
-test('RelaySessions: refuses a request on a new session to a draining owner', async () => {
+test('RelaySessions: a request on a new session to a draining node is refused', async () => {
   const { owner, relay } = await twoNodes()
   await owner.drain()
   expect(await sendBack(relay)).toBe('refused')
   await owner.drain()
 })
 
-test('RelaySessions: refuses a request if the owner has no upstream for it', async () => {
+test('RelaySessions: a request is refused if the destination node has no upstream for it', async () => {
   const { relay } = await twoNodes()
   expect(await sendBack(relay)).toBe('refused')
 })
@@ -191,7 +191,7 @@ async function requestInFlight(): Promise<{
   return { owner, relay, stream: stream ?? expect.fail('no stream'), socket, ends, lost }
 }
 
-test('RelaySessions: a request addressed to one listener never reaches another', async () => {
+test('RelaySessions: a request addressed to a specific listener never reaches a different listener', async () => {
   const registry = new EndpointRegistry()
   const { relay } = await twoNodes(registry)
   const [first, second, gone] = ['1', '2', '3'].map((digit) => digit.repeat(32))
@@ -226,7 +226,7 @@ test('RelaySessions: drain waits for the requests that other nodes relayed here'
   await drained
 })
 
-test('RelaySessions: drop immediately fails in-flight requests to a 0.3.0 node', async () => {
+test('RelaySessions: drop() immediately fails in-flight requests to a 0.3.0 node', async () => {
   const { relay, ends, lost } = await requestInFlight()
   expect(relay.inFlight('owner')).toBe(1)
   relay.drop('owner')
@@ -290,7 +290,7 @@ function fallSilent(sessions: Iterable<{ conn }>): void {
   }
 }
 
-test('RelaySessions: a dropped session keeps its streams and is replaced for new requests', async () => {
+test('RelaySessions: after drop(), existing streams stay on the old session and new requests use a new session', async () => {
   const { relay, link, tunnels, dialled, request, stream, events } = await stalledRelay()
   relay.drop('owner')
   expect(events).toEqual(['silent'])
@@ -303,7 +303,7 @@ test('RelaySessions: a dropped session keeps its streams and is replaced for new
   await eventually(() => expect(relay.allOutgoing.size).toBe(1))
 })
 
-test('RelaySessions: an owner refuses requests that arrive on a session after an outage', async () => {
+test('RelaySessions: the destination node refuses a request that was delayed by a session outage', async () => {
   const { owner, relay, link, tunnels, lost, request } = await stalledRelay()
   const late = request()
   fallSilent([...owner.incoming, ...relay.allOutgoing])

@@ -28,9 +28,9 @@ import { RelayedRequest, type RelayDependencies, type RelayWorkers } from './rel
 
 const SHARED_CONFIG = {
   ...DEFAULT_SESSION_CONFIG,
-  // No per-session limits: one session carries all endpoints, so a single endpoint could exhaust
-  // them for the rest. The tunnel limits bound the number of streams, and the node's memory budget
-  // bounds their bytes.
+  // Disable the per-session limits. One session carries all endpoints, so a single busy endpoint
+  // could starve the others. The per-tunnel limits still bound the number of streams, and the
+  // node's memory budget bounds the buffered bytes.
   streamsMax: Number.POSITIVE_INFINITY,
   heldBytesMax: Number.POSITIVE_INFINITY,
   // Short keep-alives detect an unresponsive peer sooner than gossip does.
@@ -40,8 +40,8 @@ const SHARED_CONFIG = {
 }
 const DIALER_CONFIG = { ...SHARED_CONFIG, role: 'client', acceptStreams: false } as const
 /**
- * The accepting side does not know its peer's features. Reset codes are still safe to send, because
- * a node without `reset-codes` treats them as plain resets.
+ * The session configuration for inbound relay sessions. The peer's features are unknown here. Reset
+ * codes are still safe to send, because a node without `reset-codes` treats them as plain resets.
  */
 const OWNER_CONFIG = {
   ...SHARED_CONFIG,
@@ -116,11 +116,15 @@ export class RelaySessions {
   /** The dependencies for requests relayed by other nodes. */
   private readonly nodeDependencies: RelayDependencies
   /**
-   * The dependencies for requests relayed by other local workers, which are not forwarded again.
+   * The dependencies for requests from other local workers. Such requests are never forwarded a
+   * second time.
    */
   private readonly workerDependencies: RelayDependencies
   private readonly lostWatchers: ((nodeId: string) => void)[] = []
-  /** Set to 0 once the node is shutting down. */
+  /**
+   * How long a session keeps its streams open while the peer is unresponsive. Set to 0 during
+   * shutdown.
+   */
   private outageTimeoutMs: number
   private isLeaving = false
   private onDrained: (() => void) | undefined
@@ -200,7 +204,8 @@ export class RelaySessions {
   }
 
   /**
-   * Marks the session to a dead or unreachable peer as unresponsive without waiting for a timeout.
+   * Marks the session to a peer as unresponsive immediately, without waiting for the keep-alive
+   * timeout. Called when gossip reports the peer as dead or unreachable.
    */
   drop(nodeId: string): void {
     const error = new YamuxError('closed', 'the node is gone')
@@ -208,7 +213,8 @@ export class RelaySessions {
   }
 
   /**
-   * Prepares for shutdown, so that abandoned connections and unresponsive sessions do not delay it.
+   * Prepares for shutdown: starts closing abandoned connections, and stops waiting for unresponsive
+   * sessions to recover.
    */
   leave(): void {
     this.connections.start()
@@ -217,9 +223,9 @@ export class RelaySessions {
   }
 
   /**
-   * Tells peers to stop relaying here, and resolves once their in-flight requests are done. The
-   * peers close the sessions, because only the side that opens streams knows that no new stream is
-   * in transit.
+   * Sends a GoAway to all peers that relay to this node, and resolves once their in-flight requests
+   * have finished. The peers close the sessions, because only the side that opens streams knows
+   * that no new stream is in transit.
    */
   async drain(): Promise<void> {
     this.isLeaving = true
@@ -278,7 +284,7 @@ export class RelaySessions {
       {
         limited,
         silent: (silent, cause) => this.handleOutgoingSilent(silent, cause),
-        resumed: () => logger.info('relay session responds again', { 'node-id': peer.id }),
+        resumed: () => logger.info('relay session recovered', { 'node-id': peer.id }),
         closed: (closed, error) => this.handleOutgoingClosed(closed, error),
       },
     )
@@ -358,8 +364,8 @@ class IncomingSession implements MuxConnectionHandler {
   }
 
   /**
-   * Refuses new streams, since a request that arrives after the outage may already have been
-   * retried elsewhere.
+   * Sends a GoAway when the peer becomes unresponsive. A request that arrives after the outage may
+   * already have been retried on another node.
    */
   silent(): void {
     this.conn.goAway()

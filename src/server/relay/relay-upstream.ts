@@ -5,15 +5,15 @@ import type { Upstream } from '../upstreams/upstream.ts'
 import { encodePreamble, RelayVerdict, type RelayPreamble } from './preamble.ts'
 
 /**
- * Called when an upstream on the peer cannot reach its service. `hasSibling` says whether the peer
- * has other upstreams to try.
+ * Called when an upstream on the peer fails to connect to its service. `hasSibling` is true if the
+ * peer has other upstreams to retry on.
  */
 export type ServiceUnreachableCallback = (hasSibling: boolean) => void
 
 /**
- * An upstream that relays the request to a peer that owns the endpoint. A TCP connection counts as
- * open when the peer's verdict arrives, which the peer sends once its agent has confirmed the
- * connection.
+ * An upstream that relays a request to a peer that has a tunnel for the endpoint. A TCP connection
+ * counts as open when the peer's status byte arrives, which is after the agent has connected to the
+ * service.
  */
 export class RelayUpstream implements Upstream {
   readonly nodeId: string
@@ -53,12 +53,15 @@ export class RelayUpstream implements Upstream {
 /** The maximum length of the reason that follows a refusal. */
 const REASON_BYTES_MAX = 255
 
-/** Strips the verdict byte from a relayed response, then hands the stream to the real handler. */
+/**
+ * Strips the status byte (RelayVerdict) from a relayed response, then passes the stream to the
+ * wrapped handler.
+ */
 class RelayedResponse implements StreamHandler {
   private readonly handler: StreamHandler
   private readonly onServiceUnreachable: ServiceUnreachableCallback
   stream: Stream | undefined
-  /** A refusal verdict, followed by as much of its reason as has arrived. */
+  /** The rejection received so far: a status byte followed by the reason. */
   private refusal: Buffer | undefined
 
   constructor(handler: StreamHandler, onServiceUnreachable: ServiceUnreachableCallback) {

@@ -11,8 +11,8 @@ const PER_TUNNEL_MAX = 4_096
  */
 export class RelayedPins {
   /**
-   * The pinned client connection IDs per tunnel, oldest first. Entries are collected with the
-   * tunnel.
+   * The pinned client connection IDs per tunnel, oldest first. Entries are garbage-collected with
+   * the tunnel.
    */
   private readonly byTunnel = new WeakMap<LocalUpstream, Set<string>>()
 

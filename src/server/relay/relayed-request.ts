@@ -34,7 +34,10 @@ export interface RelayDependencies {
   readonly tracer: RelayTracer | undefined
   /** Counts relayed requests and connections, excluding RPCs. */
   readonly received: Counter | undefined
-  /** Undefined if the node has no other workers, or if the request came from one of them. */
+  /**
+   * The other local workers, for forwarding. Undefined if there are none, or if the request was
+   * already forwarded by a worker.
+   */
   readonly workers: RelayWorkers | undefined
   readonly calls: Pick<CallHandlers, 'accept'>
 }
@@ -106,7 +109,7 @@ export class RelayedRequest implements StreamHandler {
   }
 
   drain(): void {
-    // Nothing has been written yet.
+    // No backpressure to release, because nothing has been written to the stream yet.
   }
 
   reset(): void {
@@ -138,7 +141,9 @@ export class RelayedRequest implements StreamHandler {
     return true
   }
 
-  /** Whether another upstream on this node may be able to reach the service. */
+  /**
+   * Whether this node has another upstream for the endpoint that the request could be retried on.
+   */
   private hasSibling({ routeKey, pinning, listenerId }: RelayPreamble): boolean {
     // A pinned connection is bound to one tunnel, and a sticky session to one listener.
     if (pinning?.step === 'pinned' || listenerId !== undefined) return false
@@ -194,8 +199,8 @@ export class RelayedRequest implements StreamHandler {
   }
 
   /**
-   * Dispatches the request once its method has arrived, or its whole request line if headers for
-   * the agent must be inserted after it.
+   * Dispatches the request once enough of it has arrived. That is its first bytes, or the whole
+   * request line if headers must be injected for the agent.
    */
   private dispatchWhenReady(preamble: RelayPreamble): void {
     const needsHeaders = preamble.pinning !== undefined || preamble.trace !== undefined

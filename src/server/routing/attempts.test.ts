@@ -135,7 +135,7 @@ describe('retries of unprocessed or idempotent requests', () => {
     ['PATCH', 'session-lost', false],
   ]
   test.each(CASES)(
-    'Attempts: %s is retried after the error %s: %s',
+    'Attempts: a %s request that fails with %s is retried: %s',
     (method, code, isSentAgain) => {
       const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
       const { exchange } = started([first, second], { method })
@@ -183,7 +183,7 @@ test('Attempts: does not retry when the retry budget is exhausted', () => {
   expect(exchange.replies).toMatchObject([{ error: 'upstream unreachable' }])
 })
 
-test('Attempts: after an unreachable service, retries only on healthy upstreams and does not wait', () => {
+test('Attempts: if a service is unreachable, retries only on healthy upstreams and does not wait for a new upstream', () => {
   const first = fakeUpstream()
   const { port, exchange } = started([first, undefined])
   first.stream.fail('declined')
@@ -192,7 +192,7 @@ test('Attempts: after an unreachable service, retries only on healthy upstreams 
   expect(exchange.replies).toMatchObject([{ error: 'upstream unreachable' }])
 })
 
-describe('waiting for an endpoint', () => {
+describe('holding requests until an endpoint has an upstream', () => {
   /** Starts a request whose only upstream is then lost. */
   function lost() {
     const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
@@ -222,7 +222,7 @@ describe('waiting for an endpoint', () => {
     expect(exchange.replies).toEqual([])
   })
 
-  test('Attempts: nodes that failed before a hold are tried again after it', () => {
+  test('Attempts: nodes that failed before a request was held are retried when the request resumes', () => {
     const triedNodes = new Set(['n2'])
     const first = fakeUpstream()
     const { port } = started([first], {}, { triedNodes })
@@ -233,7 +233,7 @@ describe('waiting for an endpoint', () => {
     expect(triedNodes.size).toBe(0)
   })
 
-  test('Attempts: holds a request again if its replacement upstream is also lost', () => {
+  test('Attempts: holds a request a second time if the replacement upstream disconnects', () => {
     const { port, exchange, second } = lost()
     vi.advanceTimersByTime(HOLD_MS / 2)
     port.appear(second)
@@ -246,7 +246,7 @@ describe('waiting for an endpoint', () => {
     expect(exchange.replies).toEqual([])
   })
 
-  test('Attempts: keeps holding if the endpoint reappears without a usable upstream', () => {
+  test('Attempts: keeps holding a request if its endpoint reappears without a usable upstream', () => {
     const { port, exchange, second } = lost()
     port.appear(undefined)
     expect(exchange.replies).toEqual([])
@@ -254,7 +254,7 @@ describe('waiting for an endpoint', () => {
     expect(second.streams).toHaveLength(1)
   })
 
-  test('Attempts: all holds of a request share one deadline', () => {
+  test('Attempts: a request that is held several times has a single hold deadline', () => {
     const { port, exchange, second } = lost()
     vi.advanceTimersByTime(HOLD_MS / 2)
     port.appear(second)
@@ -329,7 +329,7 @@ describe('connection-based authentication', () => {
     expect(exchange.replies).toMatchObject([{ error: 'upstream unreachable' }])
   })
 
-  test("Attempts: returns a specific error if none of the endpoint's agents supports pinning", () => {
+  test("Attempts: returns a specific error if none of the endpoint's agents supports connection pinning", () => {
     const port = new FakePort(undefined)
     port.served = true
     const exchange = new RecordingExchange(port)
@@ -339,7 +339,7 @@ describe('connection-based authentication', () => {
     ])
   })
 
-  test('Attempts: does not hold a login whose agent is lost while other agents remain', () => {
+  test('Attempts: an NTLM request whose agent disconnects fails immediately if the remaining agents do not support NTLM', () => {
     const first = fakeUpstream()
     const { port, exchange } = started([first], {}, { pinning: pinning(false).pinning })
     port.served = true
@@ -351,7 +351,7 @@ describe('connection-based authentication', () => {
   })
 })
 
-describe('deadline', () => {
+describe('response timeout', () => {
   test('Attempts: returns 504 and resets the stream when the response times out', () => {
     const upstream = fakeUpstream()
     const { port, exchange, attempts } = started([upstream])
@@ -365,7 +365,7 @@ describe('deadline', () => {
     expect(port.outcomes).toMatchObject([{ status: 504, reason: 'upstream timeout' }])
   })
 
-  test('Attempts: the timeout starts at the first attempt and covers all retries', () => {
+  test('Attempts: the response timeout starts at the first attempt and covers all retries', () => {
     const [first, second] = several(2) as [FakeUpstream, FakeUpstream]
     const { exchange } = started([first, second])
     vi.advanceTimersByTime(TIMEOUT_MS / 2)
@@ -374,7 +374,7 @@ describe('deadline', () => {
     expect(exchange.replies).toMatchObject([{ status: 504 }])
   })
 
-  test('Attempts: more request data restarts the timeout', () => {
+  test('Attempts: sending more request data restarts the response timeout', () => {
     const { exchange, attempts } = started([fakeUpstream()])
     vi.advanceTimersByTime(TIMEOUT_MS - 1)
     attempts.renewDeadline()
@@ -384,7 +384,7 @@ describe('deadline', () => {
     expect(exchange.replies).toHaveLength(1)
   })
 
-  test('Attempts: the timeout no longer applies once the response has started', () => {
+  test('Attempts: the response timeout no longer applies once the response has started', () => {
     const { port, exchange, attempts } = started([fakeUpstream()])
     attempts.responding(OK)
     attempts.renewDeadline()
@@ -393,7 +393,7 @@ describe('deadline', () => {
     expect(port.waiting.size).toBe(0)
   })
 
-  test('Attempts: a timeout of 0 waits indefinitely', () => {
+  test('Attempts: a response timeout of 0 disables the timeout', () => {
     const { exchange, attempts } = started([fakeUpstream()], { timeoutMs: 0 })
     attempts.renewDeadline()
     vi.advanceTimersByTime(100 * TIMEOUT_MS)
@@ -401,7 +401,7 @@ describe('deadline', () => {
   })
 })
 
-test('Attempts: the timeout runs only while the send queue makes no progress', () => {
+test('Attempts: the response timeout runs only while the send queue makes no progress', () => {
   const upstream = fakeUpstream()
   const { exchange } = started([upstream])
   for (let queuedBytes = 5; queuedBytes > 0; queuedBytes--) {
@@ -416,7 +416,7 @@ test('Attempts: the timeout runs only while the send queue makes no progress', (
   expect(exchange.calls).toEqual(['expired'])
 })
 
-describe('completion', () => {
+describe('request completion', () => {
   test('Attempts: a client disconnect before the response resets the stream and logs 499', () => {
     const upstream = fakeUpstream()
     const { port, exchange, attempts } = started([upstream])

@@ -36,7 +36,8 @@ export interface UpstreamSource {
   /** Picks a local or remote upstream for the request. Returns undefined if there is none. */
   pick(search: BalancedSearch): Upstream | undefined
   /**
-   * Whether the endpoint had a suitable upstream very recently, which is likely to reconnect soon.
+   * Whether an upstream is likely to become available soon, because the endpoint had one very
+   * recently.
    */
   mayAppear(search: BalancedSearch): boolean
   /** Returns the error reply for a request that has no upstream. */
@@ -49,11 +50,13 @@ export interface UpstreamSource {
   hold(routeKey: RouteKey, resume: () => void, hold: Hold): number | undefined
 }
 
-/** A retry budget. */
+/** Limits retries to a fraction of each endpoint's requests. Implemented by RetryBudget. */
 export interface RetryLimit {
-  /** Credits the budget for a new request. */
+  /** Adds credit to the endpoint's retry budget. Called for each new request. */
   earn(routeKey: RouteKey): void
-  /** Spends budget on one retry. Returns false if it is exhausted. */
+  /**
+   * Withdraws one retry from the endpoint's retry budget. Returns false if the budget is exhausted.
+   */
   grant(routeKey: RouteKey): boolean
 }
 
@@ -137,16 +140,23 @@ export class Attempts implements WithDeadline {
   /** The upstream of the latest attempt. */
   private upstream: Upstream | undefined
   private attemptCount = 0
-  /** Whether it is certain that none of the failed attempts processed the request. */
+  /** True as long as no failed attempt can have been processed by a service. */
   private isUnprocessed = true
-  /** The deadline for holding the request. Undefined until it is first held. */
+  /**
+   * When to stop waiting for the endpoint to reconnect. Undefined until the request first has to
+   * wait.
+   */
   private holdDeadlineMs: number | undefined
-  /** Set if access was revoked while an upstream had the request. */
+  /**
+   * The rejection to send instead of retrying. Set if access was revoked while the request was in
+   * flight.
+   */
   private refusal: LocalReply | undefined
   private reason: string | undefined
   private cause: ErrorCause | undefined
   /**
-   * The response deadline. `deadlineMs` is earlier while the stream's send queue needs checking.
+   * When the response timeout expires. The timer (`deadlineMs`) may fire earlier, to check whether
+   * the request is still being sent.
    */
   private responseDeadlineMs = 0
   /** The size of the stream's send queue at the last check. */
@@ -239,7 +249,8 @@ export class Attempts implements WithDeadline {
     if (this.isDone) return
     if (error.code === 'forbidden') return this.reply(requestError(403, error.message))
     const isWaiting = this.state === 'waiting'
-    // Before declining, the agent may have sent an idempotent request on a stale pooled connection.
+    // An agent that reports its service as unreachable may already have sent an idempotent request
+    // on a stale pooled connection.
     const mayHaveBeenSent = error.code === 'declined' && isIdempotent(this.options.request.method)
     this.isUnprocessed &&= isWaiting && isUnprocessed(error) && !mayHaveBeenSent
     const mayRetry = isWaiting && this.isRetryable(error)
@@ -326,7 +337,7 @@ export class Attempts implements WithDeadline {
     return this.route?.trace
   }
 
-  /** The timeout starts with the first attempt and covers all retries. */
+  /** Starts the response timeout. It begins with the first attempt and covers all retries. */
   private startDeadline(): void {
     const { timeoutMs, shared } = this.options
     if (timeoutMs === 0) return
@@ -347,9 +358,9 @@ export class Attempts implements WithDeadline {
   }
 
   /**
-   * Whether a request that failed before any response byte may be retried: it was certainly not
-   * processed, or it is idempotent. A reset by the service counts as its response. A pending
-   * connection can be retried because none of its client's data has been sent.
+   * Whether a request that failed before any response byte may be retried. It may if no service
+   * processed it, or if it is idempotent and the service did not reset it. A pending TCP connection
+   * may also be retried, because none of the client's data has been sent yet.
    */
   private isRetryable(error: YamuxError): boolean {
     if (isUnprocessed(error)) return true
@@ -369,13 +380,14 @@ export class Attempts implements WithDeadline {
   }
 
   /**
-   * Retries on another upstream. Returns false if there is none. The endpoint just had an upstream,
-   * and its replacement may not be known yet, so the request may be held. That does not apply if
-   * the service was unreachable or refused the request.
+   * Retries the request on another upstream. Returns false if there is none.
+   *
+   * If the upstream was lost, the request may be held until a replacement connects. It is not held
+   * if the service was unreachable or refused the request.
    */
   private retry({ code, resetCode }: YamuxError): boolean {
     const { route } = this
-    assert(route !== undefined, 'a request that opened a stream has a route')
+    assert(route !== undefined, 'cannot retry a request that has no route')
     const { pinning, routeKey } = route
     if (this.refusal !== undefined) {
       this.reply(this.refusal)
@@ -402,12 +414,13 @@ export class Attempts implements WithDeadline {
   }
 
   /**
-   * Retries a network connection on another listener. An unreachable target does not eject the
-   * listener, which is skipped only for this connection.
+   * Retries a connection to a network endpoint on another listener. The failed listener is skipped
+   * for this connection only. It is not ejected, because only the target was unreachable.
    */
   private tryOtherReplica(route: Route): boolean {
     const { selector } = route
-    // Older nodes do not advertise a network's listeners individually.
+    // There is no selector if the listeners are on older nodes, which do not advertise them
+    // individually.
     if (selector === undefined) return false
     selector.excludedListenerIds = [...(selector.excludedListenerIds ?? []), selector.pickedId]
     return this.attempt(route)

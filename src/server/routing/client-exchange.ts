@@ -12,11 +12,13 @@ import type { Upstream } from '../upstreams/upstream.ts'
  */
 export interface ClientExchange extends StreamHandler {
   /**
-   * Must call `Attempts.silent`, or a retryable request would keep waiting on an unresponsive
-   * tunnel.
+   * Called when the tunnel becomes unresponsive. Must call `Attempts.onUnresponsive`, so that a
+   * retryable request is sent to another upstream.
    */
   silent(error: YamuxError): void
-  /** Called when an upstream has accepted the stream. Writes the head and whatever follows it. */
+  /**
+   * Called when a stream to an upstream has been opened. Writes the request head and body to it.
+   */
   begin(stream: Stream, head: string, upstream: Upstream): void
   /**
    * Prepares to replay the request from its first byte at the next `begin`, after the stream was
@@ -39,7 +41,10 @@ export interface ClientExchange extends StreamHandler {
   /** The status sent to the client, or 0 if none was sent. */
   readonly status: number
   readonly responseHeaders: Readonly<RawHeaders>
-  /** Body bytes, or all bytes for a connection. */
+  /**
+   * The size of the request body. For a TCP or upgraded connection, all bytes received from the
+   * client.
+   */
   readonly requestBytes: number
   readonly responseBytes: number
 }
@@ -55,7 +60,7 @@ export interface Outcome {
   readonly upstream?: string | undefined
   readonly status: number
   readonly responseHeaders: Readonly<RawHeaders>
-  /** Body bytes. */
+  /** The size of the request body. */
   readonly requestBytes: number
   readonly responseBytes: number
   /** The number of upstreams that the request was sent to. */
@@ -64,7 +69,7 @@ export interface Outcome {
   readonly reason: string | undefined
   /** Set if the request is traced. */
   readonly traceId?: string | undefined
-  /** The `reason`, reduced to a metric label. */
+  /** The error category, used as a metric label. `reason` has the details. */
   readonly cause: ErrorCause | undefined
 }
 

@@ -19,7 +19,7 @@ test('EndpointHolds: a hold time of 0 disables holding', () => {
   expect(new EndpointHolds(0).add(SHOP, () => {})).toBeUndefined()
 })
 
-test('EndpointHolds: an appearance resumes each request once, even if it is held again', () => {
+test('EndpointHolds: when an endpoint comes online, each held request resumes once, even if it is immediately held again', () => {
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
   const holds = new EndpointHolds(2_000)
@@ -35,7 +35,8 @@ test.each([
   ['of one endpoint', 256, () => SHOP],
   ['of all endpoints', 4_096, (i) => asRouteKey(`e${i % 20}`)],
 ])(
-  'EndpointHolds: a client that fills all slots %s is evicted in favour of another',
+  'EndpointHolds: when one client fills all hold slots %s, one of its requests is evicted ' +
+    'for another client',
   (_, max, endpointOf) => {
     vi.useFakeTimers()
     onTestFinished(() => void vi.useRealTimers())

@@ -5,14 +5,17 @@ import { clientNetwork } from '../../std/client-network.ts'
 const HELD_PER_ENDPOINT_MAX = 256
 const HELD_MAX = 4_096
 
-/** A held request's client and deadline. The deadline is undefined on the first hold. */
+/**
+ * Describes a request that waits for its endpoint to reconnect. `deadlineMs` is undefined the first
+ * time that the request waits.
+ */
 export interface Hold {
   readonly clientAddress?: string
   readonly deadlineMs?: number | undefined
 }
 
 interface HeldRequest {
-  /** Removes the request from both queues. */
+  /** Removes the request from both the per-endpoint queue and the node-wide queue. */
   readonly dequeue: () => void
   readonly resume: () => void
 }
@@ -22,7 +25,7 @@ interface HeldRequest {
  * queue is full, a request from the client with the most held requests is evicted.
  */
 export class EndpointHolds {
-  /** Empty queues are removed. */
+  /** The waiting requests of each endpoint. Empty queues are removed. */
   private readonly byEndpoint = new Map<RouteKey, FairQueue<HeldRequest>>()
   private readonly all = new FairQueue<HeldRequest>(HELD_MAX)
   private readonly holdMs: number
@@ -33,9 +36,10 @@ export class EndpointHolds {
   }
 
   /**
-   * Holds a request and calls `resume` exactly once: when the endpoint returns, when the request is
-   * evicted, or at the deadline. Returns the deadline, which is set here on a request's first hold.
-   * Returns undefined, without holding, if the deadline has passed or too many requests are held.
+   * Queues a request and calls `resume` exactly once: when the endpoint reconnects, when the
+   * request is evicted, or at the deadline. Returns the deadline, which defaults to `holdMs` from
+   * now. Returns undefined, without queuing the request, if the deadline has passed or the queue is
+   * full.
    */
   add(routeKey: RouteKey, resume: () => void, hold: Hold = {}): number | undefined {
     const nowMs = performance.now()
@@ -69,8 +73,8 @@ export class EndpointHolds {
   appeared(routeKey: RouteKey): void {
     const queue = this.byEndpoint.get(routeKey)
     if (queue === undefined) return
-    // Dequeue all requests before resuming any, or one that is held again would be resumed in an
-    // endless loop.
+    // Dequeue all requests before resuming any. A resumed request may queue itself again, which
+    // would otherwise cause an endless loop.
     const woken = Array.from({ length: queue.size }, () => queue.next() as HeldRequest)
     for (const { dequeue } of woken) dequeue()
     for (const { resume } of woken) resume()

@@ -60,8 +60,8 @@ export const TRUNCATED_RESPONSE: LocalReply = {
 }
 
 /**
- * The reason for aborting a response whose tail was still buffered when the node ran out of buffer
- * memory.
+ * The error for a response that is aborted because the node ran out of buffer memory before the
+ * client had read all of it.
  */
 export const EVICTED_RESPONSE: LocalReply = {
   ...ERROR_REPLIES.unreachable,

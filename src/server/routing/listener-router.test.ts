@@ -68,7 +68,7 @@ function search(
   return { ...routeTo(''), selector: new ListenerSelector({ ...facts, sessionTag }) }
 }
 
-test("ListenerRouter: relays a session to its listener, trying each of the listener's nodes", () => {
+test('ListenerRouter: relays a sticky session to its listener, trying each node that the listener is connected to', () => {
   const { router, relayed, tell } = world()
   tell('n1', A)
   tell('n1', B)
@@ -101,7 +101,7 @@ test('ListenerRouter: prefers a local tunnel to a relay', () => {
   expect(router.pick(search(COOKIE)) === tunnel).toBe(true)
 })
 
-test('ListenerRouter: holds an MCP session whose listener is gone, then reports it as not found', () => {
+test('ListenerRouter: holds an MCP request whose listener has disconnected, then reports the session as not found', () => {
   const { router, tell, table } = world()
   tell('n1', A)
   table.upsertKey('n1', 'endpoint:e', '1', 0)
@@ -111,7 +111,7 @@ test('ListenerRouter: holds an MCP session whose listener is gone, then reports 
   expect(router.noUpstreamReply(request)).toBe(SESSION_GONE)
 })
 
-test('ListenerRouter: moves a cookie session whose listener is gone and sets a new cookie', () => {
+test('ListenerRouter: reassigns a cookie session whose listener has disconnected and sets a new cookie', () => {
   const { router, tell, relayed } = world()
   tell('n1', A)
   const request = search(COOKIE, B)
@@ -134,7 +134,7 @@ test('ListenerRouter: avoids a listener whose service is unreachable', () => {
   expect(router.pick(search(NO_AFFINITY))).toBeDefined()
 })
 
-test('ListenerRouter: an MCP session stays with a listener whose service is unreachable, but a cookie session moves', () => {
+test("ListenerRouter: if a listener's service is unreachable, an MCP session stays on it but a cookie session is reassigned", () => {
   const { router, tell, relayed, unreachable } = world()
   for (const node of ['n1', 'n2']) tell(node, A)
   tell('n1', B)
@@ -161,7 +161,7 @@ test('ListenerRouter: does not bind a session to a node that does not advertise 
   expect(request.selector?.addAffinityTag(headers)).toBe(headers)
 })
 
-test('ListenerRouter: a label route overrides a cookie but not an MCP session', () => {
+test('ListenerRouter: a label route overrides cookie affinity but not MCP session affinity', () => {
   const { router, relayed, tell } = world()
   tell('n1', A)
   tell('n2', B)
@@ -171,7 +171,7 @@ test('ListenerRouter: a label route overrides a cookie but not an MCP session', 
   expect(relayed).toEqual([`n2/${B}`, `n1/${A}`])
 })
 
-test('ListenerRouter: falls back to other listeners if a route selects none', () => {
+test("ListenerRouter: falls back to the endpoint's other listeners if a label route matches no listener", () => {
   const { router, relayed, tell } = world()
   tell('n1', A)
   tell('n2', B)
@@ -180,7 +180,7 @@ test('ListenerRouter: falls back to other listeners if a route selects none', ()
   expect(router.pick(search(COOKIE, '', () => false))).toBeDefined()
 })
 
-test('ListenerRouter: ejecting a listener does not affect the same id on another endpoint', () => {
+test('ListenerRouter: ejecting a listener does not affect a listener with the same ID on another endpoint', () => {
   const { router, table, relayed, unreachable, tell } = world()
   const routeKey = asRouteKey('other')
   table.upsertKey('n2', listenerKey({ routeKey, listenerId: A }), 'weight=100', 0)

@@ -50,7 +50,8 @@ type SelectionOutcome = 'kept' | 'chosen' | 'moved' | 'lost'
 export class ListenerRouter {
   private readonly options: ListenerRouterOptions
   /**
-   * Keyed by endpoint and listener, because agents choose their own ids and could reuse another's.
+   * Tracks ejected listeners. The key includes the endpoint, because agents choose their own
+   * listener ids and two may choose the same.
    */
   private readonly ejections = new OutlierEjection<string>(EJECTION_TIMES)
   private readonly decisions: Family<Counter>
@@ -61,7 +62,7 @@ export class ListenerRouter {
     this.options = options
     this.decisions = options.metrics.counterFamily(
       'piko_routing_decisions_total',
-      'Requests to endpoints that are balanced per listener, by affinity mode and outcome.',
+      'Requests routed to a specific listener, by session affinity mode and outcome.',
       ['mode', 'outcome'],
     )
   }
@@ -128,7 +129,10 @@ export class ListenerRouter {
     }
   }
 
-  /** Whether the listener is not ejected and, if the mode needs it, can hold a session. */
+  /**
+   * Whether a listener may be selected. It must not be ejected, and cookie or MCP affinity requires
+   * it to have an id.
+   */
   private isEligible(
     { search: { routeKey }, selector: { mode } }: Pick<SelectionContext, 'search' | 'selector'>,
     { id, nodes }: ListenerTarget,

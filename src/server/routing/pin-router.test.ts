@@ -65,7 +65,7 @@ function world() {
   return { ask, node, serve, client, relayed, ends, router }
 }
 
-test('PinRouter: picks a local tunnel whose agent isolates logins', () => {
+test('PinRouter: picks a local tunnel whose agent supports connection pinning for NTLM and Negotiate', () => {
   const { ask, serve, client } = world()
   const fit = upstream('connection-id')
   for (const tunnel of [upstream(), fit, upstream()]) serve(tunnel)
@@ -107,7 +107,7 @@ test('PinRouter: requests stay on the pinned tunnel, and the client connection c
   expect([late.abandon(), ends]).toEqual([true, [false, true]])
 })
 
-test('PinRouter: prefers nodes that isolate logins and sends them the connection id', () => {
+test('PinRouter: prefers nodes that support connection pinning and sends them the connection ID', () => {
   const { ask, node, client, relayed } = world()
   node('old', 'avoid-node')
   node('new', 'connection-id')
@@ -118,7 +118,7 @@ test('PinRouter: prefers nodes that isolate logins and sends them the connection
   expect(client.getPin(asRouteKey('e'))).toEqual({ kind: 'node', nodeId: 'new' })
 })
 
-test('PinRouter: relays a login to an older node without pinning it', () => {
+test('PinRouter: relays an NTLM or Negotiate request to a node on an older release without pinning it', () => {
   const { ask, node, client, relayed } = world()
   node('old', 'avoid-node')
   const pinning = new PinnedRequest(asRouteKey('e'), client)

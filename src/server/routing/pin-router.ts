@@ -20,7 +20,7 @@ export interface PinRouterOptions {
     search: UpstreamSearch,
     pinning: RelayedPin | undefined,
   ) => Upstream
-  /** Notifies a node of a pinning step without sending a request. */
+  /** Sends a connection pinning update to a node, without a request. */
   readonly notify: (node: ClusterNode, routeKey: RouteKey, pinning: RelayedPin) => void
 }
 
@@ -81,8 +81,9 @@ export class PinRouter {
   }
 
   /**
-   * Older nodes without the `connection-id` feature are the last resort. On them, each login gets
-   * its own connection.
+   * Picks another node for a connection that is not pinned yet. Older nodes without the
+   * `connection-id` feature are used only as a last resort, and give each login a separate
+   * connection.
    */
   private pickNode(search: UpstreamSearch, pinning: PinnedRequest): Upstream | undefined {
     const { table, relay } = this.options

@@ -75,7 +75,7 @@ test("RequestTrace: propagates the client's trace id with the attempt as the par
   expect(spans.at(-1)).toMatchObject({ traceId, parentId: 'b'.repeat(16), error: 'status 502' })
 })
 
-test('RequestTrace: only agent spans may follow a response', () => {
+test("RequestTrace: the only data accepted after a response is the agent's trace spans", () => {
   const { trace, spans } = begun()
   expect(trace.received(Buffer.from('x'))).toBe(false)
   trace.attempted(HEAD, fakeUpstream())

@@ -45,7 +45,7 @@ export class RequestTracer {
     }
   }
 
-  /** Returns undefined if the request is not sampled. */
+  /** Starts a trace for the request. Returns undefined if the request is not sampled. */
   begin(request: EdgeRequest, search: UpstreamSearch, startedMs: number): RequestTrace | undefined {
     const { sampler, spans } = this.options
     const sampled = sampler.sample(request.headers, search.clientAddress)
@@ -179,7 +179,7 @@ export class RequestTrace {
     })
   }
 
-  /** `status` is 0 if there was no response. */
+  /** Ends the current attempt's span. `status` is 0 if there was no response. */
   private endAttempt(status: number, error: string | undefined): void {
     const { startMs, attemptCount, options, attempt } = this
     if (startMs === undefined) return
@@ -198,7 +198,10 @@ export class RequestTrace {
     })
   }
 
-  /** `status` is 0 if there was no response. */
+  /**
+   * Returns the attributes shared by request and attempt spans. `status` is 0 if there was no
+   * response.
+   */
   private commonAttributes(status: number): SpanAttributes {
     const { request, attributes } = this.options
     const { endpointId = '', method } = request

@@ -13,14 +13,14 @@ function allowanceWith(saved: number): RetryBudget {
   return allowance
 }
 
-test('RetryBudget: the saved balance covers one burst and no more', () => {
+test('RetryBudget: accumulated retry tokens are capped at one burst', () => {
   const allowance = allowanceWith(BALANCE_MAX)
   for (let i = 0; i < 100; i++) allowance.earn(SHOP)
   const granted = Array.from({ length: BALANCE_MAX + 5 }, () => allowance.grant(SHOP))
   expect(granted.filter(Boolean)).toHaveLength(BALANCE_MAX)
 })
 
-test('RetryBudget: retries stay a fraction of the requests in a long outage', () => {
+test('RetryBudget: during a long outage, retries are limited to a fraction of the requests', () => {
   fc.assert(
     fc.property(fc.array(fc.boolean(), { maxLength: 2_000 }), (failures) => {
       const allowance = allowanceWith(10)
@@ -55,7 +55,7 @@ test('RetryBudget: counts granted and denied retries', async () => {
   expect(text).toContain('piko_proxy_retries_total{result="denied"} 1')
 })
 
-test('RetryBudget: each endpoint has its own balance', () => {
+test('RetryBudget: each endpoint has its own retry budget', () => {
   const allowance = allowanceWith(0)
   const other = asRouteKey('other')
   for (let i = 0; i < 100; i++) allowance.earn(other)

@@ -7,13 +7,14 @@ import { BoundedMap } from '../../std/bounded-map.ts'
 const RETRY_RATIO = 0.2
 
 /**
- * The maximum retry balance: about the number of requests that are in flight to a node when it
- * dies.
+ * The maximum number of retries that an endpoint can accumulate. It is roughly the number of
+ * requests in flight to a node when that node fails.
  */
 export const BALANCE_MAX = 1_000
 
 /**
- * The number of endpoints with a depleted balance to track. Beyond it, the oldest entry is evicted.
+ * The maximum number of endpoints whose retry balance is tracked. Beyond that, the oldest entry is
+ * evicted.
  */
 export const ENDPOINTS_MAX = 10_000
 
@@ -26,7 +27,9 @@ export const ENDPOINTS_MAX = 10_000
 export class RetryBudget {
   private readonly sent: Counter
   private readonly denied: Counter
-  /** Holds only endpoints whose balance is below BALANCE_MAX. */
+  /**
+   * Each endpoint's remaining retries. Endpoints at the full balance (BALANCE_MAX) have no entry.
+   */
   private readonly balances = new BoundedMap<RouteKey, number>(ENDPOINTS_MAX)
 
   constructor(metrics: Metrics) {
@@ -44,7 +47,7 @@ export class RetryBudget {
     return this.sent.value
   }
 
-  /** Credits the budget for a new request. */
+  /** Adds credit to the endpoint's retry budget. Called for each new request. */
   earn(routeKey: RouteKey): void {
     const balance = this.balances.size === 0 ? undefined : this.balances.get(routeKey)
     if (balance === undefined) return
@@ -52,7 +55,9 @@ export class RetryBudget {
     else this.balances.set(routeKey, balance + RETRY_RATIO)
   }
 
-  /** Spends budget on one retry. Returns false if it is exhausted. */
+  /**
+   * Withdraws one retry from the endpoint's retry budget. Returns false if the budget is exhausted.
+   */
   grant(routeKey: RouteKey): boolean {
     const balance = this.balances.get(routeKey) ?? BALANCE_MAX
     if (balance < 1) {

@@ -126,7 +126,7 @@ test('Router: picks the node with the fewest in-flight requests per upstream', (
   expect(relayed.map(({ nodeId }) => nodeId)).toEqual(['n3'])
 })
 
-test('Router: each node is tried once', () => {
+test('Router: tries each node at most once per request', () => {
   const { router, join, relayed } = world()
   join('n2', 1)
   join('n3', 1)
@@ -138,7 +138,7 @@ test('Router: each node is tried once', () => {
   expect(one.triedNodes).toEqual(new Set(['n2', 'n3']))
 })
 
-test('Router: retries the same node after an unreachable service if it has another upstream', () => {
+test('Router: if a service is unreachable, retries on the same node if that node has another upstream', () => {
   const { router, join, relayed } = world()
   join('n2', 2)
   const one = search()
@@ -210,7 +210,7 @@ test('Router: limits held requests per endpoint and in total', () => {
   expect(ofMany.filter(Boolean)).toHaveLength(4_096 - 256)
 })
 
-test('Router: relays a login with its connection id to a node that isolates logins', () => {
+test('Router: relays an NTLM or Negotiate request with its connection ID to a node that supports connection pinning', () => {
   const { router, join, relayed } = world()
   join('n2', 1, 'connection-id')
   const pinning = new PinnedRequest(E, new PinnedConnection('0'.repeat(32), () => {}))
@@ -220,7 +220,7 @@ test('Router: relays a login with its connection id to a node that isolates logi
   ])
 })
 
-test('Router: notifies the node of a closed pinned connection only over an existing session', () => {
+test('Router: notifies a peer that a pinned connection closed only if a relay session is already open', () => {
   const { router, join, relayed, relayUpstream, sessions } = world()
   join('n2', 1, 'connection-id')
   const ended = (): void => {

@@ -25,7 +25,10 @@ export interface RouterOptions {
   readonly holdMs: number
 }
 
-/** Stands in for a node that is too old to handle the request, so that another one is picked. */
+/**
+ * A placeholder for a node whose version is too old to handle the request. It never opens a stream,
+ * so another node is picked.
+ */
 const UNUSABLE_UPSTREAM: Upstream = { canOpen: false, nodeId: '', open: () => undefined }
 
 /**
@@ -69,8 +72,8 @@ export class Router {
       table,
       relay: (node, search, pinning) => this.relay(node, search, pinning),
       notify: (node, routeKey, pinning) => {
-        // Do not open a session just for this. A node without one either has no pin to release or
-        // is gone.
+        // Do not open a relay session just to release a pin. A node without a session either has no
+        // pin or is down.
         if (!this.relays.hasSessionTo(node.id)) return
         const preamble = {
           routeKey,
@@ -89,12 +92,15 @@ export class Router {
     return [...this.remoteRequests.entries()].reduce((sum, { member }) => sum + member.value, 0)
   }
 
-  /** See UpstreamSource. */
+  /**
+   * Whether an upstream is likely to become available soon, so that the request should wait for
+   * one.
+   */
   mayAppear({ routeKey, selector }: BalancedSearch): boolean {
     return selector?.isBound === true || this.table.disappearedRecently(routeKey, performance.now())
   }
 
-  /** See UpstreamSource. */
+  /** Returns the error reply for a request that has no upstream. */
   noUpstreamReply({ routeKey, pinning, selector }: BalancedSearch): LocalReply {
     if (!this.isServed(routeKey)) return ERROR_REPLIES.noUpstream
     if (pinning !== undefined) return ERROR_REPLIES.sharedLogin
@@ -103,27 +109,33 @@ export class Router {
     return SESSION_GONE
   }
 
-  /** See UpstreamSource. */
+  /** Whether the endpoint has any upstreams, on this node or another. */
   isServed(routeKey: RouteKey): boolean {
     return this.registry.has(routeKey) || this.table.candidates(routeKey).length > 0
   }
 
-  /** See UpstreamSource. */
+  /** Queues a request until its endpoint has an upstream. See `EndpointHolds.add`. */
   hold(routeKey: RouteKey, resume: () => void, hold?: Hold): number | undefined {
     return this.holds.add(routeKey, resume, hold)
   }
 
-  /** See UpstreamSource. */
+  /** Releases a pin after its client connection has closed. */
   pinEnded(routeKey: RouteKey, pin: ConnectionPin, connectionId: string): void {
     this.pins.ended(routeKey, pin, connectionId)
   }
 
-  /** Call when an endpoint gains a local or remote upstream. */
+  /**
+   * Resumes an endpoint's waiting requests. Call when the endpoint gains a local or remote
+   * upstream.
+   */
   appeared(routeKey: RouteKey): void {
     this.holds.appeared(routeKey)
   }
 
-  /** An upstream that recently failed to reach its service is picked only as a last resort. */
+  /**
+   * Picks an upstream for the request. Upstreams that recently failed to reach their service are
+   * used only as a last resort.
+   */
   pick(search: BalancedSearch): Upstream | undefined {
     const { routeKey, pinning, selector } = search
     if (pinning !== undefined) return this.pins.pick(search, pinning)
@@ -167,7 +179,8 @@ export class Router {
     const hasLateTrailers = search.hasLateTrailers === true && node.features.has('late-trailers')
     const negotiated = { trace, proxyHeader, hasLateTrailers, hasTarget }
     const preamble = { routeKey, clientAddress, kind, tenantId: '', ...routing, ...negotiated }
-    // A target that is down says nothing about the rest of its network.
+    // For a network endpoint, one unreachable target is not a service failure: other targets may
+    // still be reachable.
     return this.relays.upstream(node, preamble, hasTarget ? () => {} : serviceUnreachable)
   }
 }

@@ -56,8 +56,8 @@ export class CallHandlers {
   }
 
   /**
-   * Runs an RPC and returns the merged result for the node or, in a worker, that worker's part.
-   * Does not check `needsSecret`.
+   * Runs an RPC handler. The primary process returns the merged result of all processes, and a
+   * worker returns only its own result. Does not check `needsSecret`.
    */
   async run(name: string, body: unknown, caller: CallingNode): Promise<unknown> {
     const { run, merge } = this.handlers.get(name) ?? throwUnknownCall(name)
@@ -83,8 +83,8 @@ export class CallHandlers {
     this.inFlight += 1
     const reader = new CallMessageReader(this.options.budget, (message) => {
       if (message.kind === 'lost') return close()
-      // The caller resets the stream when it times out, which frees the slot even if the handler is
-      // still running.
+      // The caller resets the stream on timeout. The RPC then stops counting as in flight, even if
+      // its handler is still running.
       stream.attach({ data() {}, end() {}, drain() {}, reset: close })
       return void respond(message)
     })
@@ -112,7 +112,7 @@ export class CallHandlers {
       return { result: await this.run(name, body, { nodeId: callerId }) }
     } catch (error) {
       const reason = describeError(error)
-      this.options.logger.debug('call failed', { call: name, 'node-id': callerId, reason })
+      this.options.logger.debug('RPC failed', { call: name, 'node-id': callerId, reason })
       return { error: reason }
     }
   }

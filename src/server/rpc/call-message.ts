@@ -14,7 +14,7 @@ export type CallMessage =
 export class CallMessageReader implements StreamHandler, BufferHolder, BufferHolderSet {
   private readonly budget: ReceiveBudget
   private readonly done: (message: CallMessage) => void
-  /** Set before the first byte arrives. */
+  /** The stream being read. The caller must set this before the first byte arrives. */
   stream: Stream | undefined
   readonly client = ''
   heldBytes = 0
@@ -57,7 +57,10 @@ export class CallMessageReader implements StreamHandler, BufferHolder, BufferHol
     // Nothing to resume, because the whole message is written at once.
   }
 
-  /** Fails the RPC as soon as the session stops responding, instead of waiting out the outage. */
+  /**
+   * Fails the RPC as soon as the relay session becomes unresponsive, instead of waiting for it to
+   * recover.
+   */
   silent(error: YamuxError): void {
     this.reset(error)
     this.stream?.reset()
@@ -67,10 +70,7 @@ export class CallMessageReader implements StreamHandler, BufferHolder, BufferHol
     this.finish({ kind: 'lost', reason: error.message })
   }
 
-  /**
-   * Fails the RPC with a timeout, and resets the stream so that the peer knows it is no longer
-   * read.
-   */
+  /** Fails the RPC with a timeout and resets the stream, which cancels the RPC on the peer. */
   expire(): void {
     this.finish({ kind: 'timeout', reason: 'no response in time' })
     this.stream?.reset()

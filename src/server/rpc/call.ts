@@ -9,8 +9,9 @@ export interface Call<Body, Result> {
    */
   readonly needsSecret?: boolean
   /**
-   * How a node with workers responds: either from the primary process alone, or from every process,
-   * with this function merging the results. The primary's result comes first.
+   * How a node with worker processes handles the RPC. With `primary`, only the primary process
+   * responds. With a function, every process responds and the function merges the results, starting
+   * with the primary's.
    */
   readonly merge: 'primary' | ((results: readonly Result[]) => Result)
 }

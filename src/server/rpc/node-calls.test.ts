@@ -130,7 +130,7 @@ test('NodeCalls: does not call a node that does not advertise RPC support', asyn
   expect(callee.sockets).toEqual([])
 })
 
-test('NodeCalls: accepts a 4 MiB body and rejects one that is a byte larger', async () => {
+test('NodeCalls: accepts a 4 MiB body and rejects a body one byte larger', async () => {
   const { caller, callee } = await twoMembers()
   respond(callee, named('length'), (body) => (body as string).length)
   respond(callee, named('text'), (length) => 'x'.repeat(length as number))

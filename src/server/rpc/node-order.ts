@@ -9,9 +9,9 @@ export interface NodeOrderDependencies {
 }
 
 /**
- * Orders the live nodes by age, to pick a coordinator. The oldest node reports cluster changes and
- * sends webhooks, because it has seen everything that younger nodes have. If it dies, the next
- * oldest has seen the same events. Nodes that are shutting down come last.
+ * Ranks the live nodes by age to elect a coordinator. The oldest node is the coordinator: it emits
+ * cluster events and sends webhooks, because it has seen every event that younger nodes have. If it
+ * fails, the next oldest takes over. Draining nodes are ranked last.
  */
 export class NodeOrder {
   private readonly dependencies: NodeOrderDependencies
@@ -20,7 +20,7 @@ export class NodeOrder {
     this.dependencies = dependencies
   }
 
-  /** The local node's position in the order. 0 means that it is the coordinator. */
+  /** The local node's rank by age. The node with rank 0 is the coordinator. */
   get rank(): number {
     const { nodeId, nodes } = this.dependencies
     const all = [...nodes()]
@@ -36,8 +36,8 @@ export class NodeOrder {
   }
 
   /**
-   * Returns the ID of the first node in the order, among the local node and the peers that have
-   * `feature`.
+   * Returns the ID of the highest-ranked (oldest) node among the local node and the peers that
+   * support `feature`.
    */
   firstWith(feature: NodeFeature): string {
     const { nodeId, nodes } = this.dependencies

@@ -33,7 +33,7 @@ test('paginate: concatenating all pages yields the sorted list', () => {
   )
 })
 
-test('paginate: items added or removed between pages do not shift the others', () => {
+test('paginate: adding or removing items between pages does not skip or repeat the remaining items', () => {
   const named = (...names: string[]) => names.map((name) => ({ rank: 0, name }))
   const first = paginate(named('b', 'd', 'f', 'h'), { getKey: keyOf, limit: 2 })
   const cursor = first.next
@@ -41,7 +41,7 @@ test('paginate: items added or removed between pages do not shift the others', (
   expect(second.items.map(({ name }) => name)).toEqual(['e', 'f', 'h'])
 })
 
-test('paginate: a cursor keeps its position among names in natural order', () => {
+test('paginate: a cursor resumes at the correct position when names are in natural sort order', () => {
   const pumps = [10, 9, 100, 2].map((number) => ({ rank: 0, name: `pump-${number}` }))
   const first = paginate(pumps, { getKey: keyOf, limit: 2 })
   const second = paginate(pumps, { getKey: keyOf, limit: 2, cursor: first.next })

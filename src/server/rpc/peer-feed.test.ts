@@ -31,7 +31,7 @@ class World {
   }
 }
 
-test('PeerFeed: batches messages sent during an RPC into the next one, in order', async () => {
+test('PeerFeed: messages queued while an RPC is in flight are batched into the next RPC, in order', async () => {
   const world = new World()
   for (const message of [1, 2, 3]) world.feed.send(message)
   expect(world.feed.isBusy).toBe(true)

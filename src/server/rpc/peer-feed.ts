@@ -19,7 +19,10 @@ const QUEUE_MAX = 10_000
 /** The maximum number of messages per RPC, which keeps it well below the size limit. */
 const BATCH_MAX = 1_000
 
-/** The error codes for RPCs that did not reach the peer or whose response was lost. */
+/**
+ * The RPC error codes that are retried: the request did not reach the peer, or the response was
+ * lost.
+ */
 const RETRYABLE_CODES: ReadonlySet<string> = new Set(['unknown-node', 'lost', 'timeout'])
 
 const RETRY_MS = 1_000

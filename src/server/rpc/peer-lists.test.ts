@@ -35,7 +35,7 @@ function worldOf(held: Readonly<Record<string, string[]>>) {
   return { calls, peers, pass, own: nodes[0] }
 }
 
-test('PeerLists: reads a peer that is new, has restarted or has come back', async () => {
+test('PeerLists: fetches the list of a peer that is new, has restarted or has become reachable again', async () => {
   const { peers, pass, own } = worldOf({ a: [], b: [], c: [] })
   expect(own.isBehind).toBe(true)
   expect(await pass(20)).toEqual(['b@0', 'c@0', 'b@5', 'c@5'])
@@ -46,7 +46,7 @@ test('PeerLists: reads a peer that is new, has restarted or has come back', asyn
   expect(await pass(10)).toEqual(['c@30', 'c@35'])
 })
 
-test('PeerLists: retries a failed read a limited number of times', async () => {
+test('PeerLists: retries a failed list fetch a limited number of times', async () => {
   const { calls, pass } = worldOf({ a: [], b: [], c: [], d: [] })
   for (const id of ['b', 'c', 'd']) calls.cutOff.add(id)
   await pass(2)
@@ -58,7 +58,7 @@ test('PeerLists: retries a failed read a limited number of times', async () => {
   expect(await pass(100)).toEqual(['c@34'])
 })
 
-test('PeerLists: reads a peer whose digest differs, and again only after a digest changes', async () => {
+test("PeerLists: fetches a peer's list if its digest differs, and refetches only after a digest changes", async () => {
   const held = { a: ['1', '2'], b: ['2', '1'], c: ['1', '2', '3'] }
   const { pass } = worldOf(held)
   await pass(6)
@@ -69,7 +69,7 @@ test('PeerLists: reads a peer whose digest differs, and again only after a diges
   expect(await pass(40)).toEqual(['b@90', 'c@100'])
 })
 
-test('PeerLists: reads a peer on an older release, and neither it nor an unreachable peer blocks the others', async () => {
+test('PeerLists: fetches the list of a peer on an older release, and neither it nor an unreachable peer blocks other peers', async () => {
   const { calls, pass } = worldOf({ a: [], older: ['1'], lost: ['1'], d: ['1'] })
   expect(await pass(6)).toContain('older@0')
   calls.cutOff.add('lost')

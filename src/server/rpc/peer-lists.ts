@@ -7,8 +7,8 @@ import { PeerFeed } from './peer-feed.ts'
 import { defineListCall, listHandler, readList } from './peer-pages.ts'
 
 /**
- * A new peer is read a second time after this delay, because it pushes updates only once it has
- * discovered this node too.
+ * The delay before a new peer's lists are fetched a second time. The second fetch covers updates
+ * that the peer made before it discovered this node and started pushing to it.
  */
 const REREAD_DELAY_MS = 5_000
 const INITIAL_READS = 2
@@ -26,7 +26,10 @@ export interface PeerListsDependencies {
   readonly timers: Timers
 }
 
-/** Each `name` is an RPC name. Data received from peers has not been validated. */
+/**
+ * Options for PeerLists. Each `name` property is an RPC name. The callbacks must validate the data
+ * that they receive from peers.
+ */
 export interface PeerListsOptions extends PeerListsDependencies {
   readonly updates: { readonly name: string; readonly onMessage: (message: unknown) => void }
   /** `ids` returns the IDs of the local items, in any order. */
@@ -34,17 +37,22 @@ export interface PeerListsOptions extends PeerListsDependencies {
   /** The lists to replicate, in the order in which they are read. */
   readonly lists: readonly {
     readonly name: string
-    /** Set for lists that 0.2.0 nodes do not serve. The read continues without them. */
+    /**
+     * Set for lists that 0.2.0 nodes do not support. If a peer rejects the RPC for such a list, the
+     * list is skipped.
+     */
     readonly isOptional?: boolean
     readonly items: (key: string) => Iterable<unknown> | undefined
     readonly merge: (items: readonly unknown[], key: string) => void
   }[]
   /**
-   * Returns the keys, if there is one instance of each list per key. By default there is a single
-   * instance.
+   * Returns the partition keys, if each list is partitioned by key. By default the lists are not
+   * partitioned.
    */
   readonly keys?: () => Iterable<string>
-  /** Runs before reading a new or returning peer. If it rejects, the read counts as failed. */
+  /**
+   * Called before fetching the lists of a new or reconnected peer. If it rejects, the fetch fails.
+   */
   readonly beforeRead?: ((nodeId: string) => Promise<void>) | undefined
 }
 
@@ -55,8 +63,8 @@ interface PeerSyncState {
   dueMs: number
   reading?: Promise<void> | undefined
   /**
-   * The local and remote digests at the last comparison. Lists at their size limit may never match
-   * exactly, so the same pair does not trigger another read.
+   * The local and remote digests from the last mismatch. The same mismatch does not trigger another
+   * fetch, because lists at their size limit may never match exactly.
    */
   digests?: string
 }
@@ -92,7 +100,7 @@ export class PeerLists<Message> {
     ]
   }
 
-  /** Whether the first read of any peer is still outstanding. */
+  /** Whether the initial fetch from any peer is still pending. */
   get isBehind(): boolean {
     return this.options.order.peers().some((id) => {
       const { readsLeft = INITIAL_READS, failures = 0 } = this.peers.get(id) ?? {}
@@ -127,7 +135,8 @@ export class PeerLists<Message> {
       if (peer.readsLeft > 0 && peer.failures < FAILURES_MAX && nowMs >= peer.dueMs) {
         peer.reading ??= this.catchUp(id, peer, nowMs).then(clearReading)
       }
-      // Ignore a failed comparison. The peer is compared again on its next turn.
+      // Ignore a failed digest comparison. It is retried when the round-robin reaches this peer
+      // again.
       if (id === comparedId)
         peer.reading ??= this.compare(id, peer).then(clearReading, clearReading)
       return peer.reading

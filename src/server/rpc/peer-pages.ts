@@ -5,8 +5,8 @@ import { type Call, defineCall, type CallHandler, handler, type Calls } from './
 const PAGE_SIZE = 2_000
 
 /**
- * An RPC that reads the list named `of`, starting at index `from`. Returns null if there is no such
- * list.
+ * An RPC that reads one page of a list. `of` is the list's name and `from` is the offset. Returns
+ * null if the list does not exist.
  */
 export type ListCall = Call<
   { readonly of: string; readonly from: number },
@@ -58,7 +58,8 @@ interface Paging<Body, Page> {
 }
 
 /**
- * A safety limit against a peer that keeps returning a next page. No real list has this many pages.
+ * The maximum number of pages per read. It guards against a faulty peer that never returns a last
+ * page.
  */
 const PAGES_MAX = 10_000
 

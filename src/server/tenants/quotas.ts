@@ -30,7 +30,7 @@ interface Quota {
 /** One process's use of a tenant's quotas, as reported to the node's other processes. */
 export interface ProcessUsage {
   readonly tenantId: string
-  /** Empty if the tenant has no endpoint limit. */
+  /** The endpoints with a tunnel to this process. Empty if the tenant has no endpoint limit. */
   readonly endpoints: readonly string[]
   readonly connections: number
   readonly requests: number
@@ -44,8 +44,8 @@ interface OtherProcessesUsage {
 }
 
 /**
- * A tenant may have at least this many draining tunnels even if its tunnel limit is lower, because
- * outages recur.
+ * The minimum for a tenant's limit on draining tunnels. It applies even if the tenant's tunnel
+ * limit is lower, because repeated outages can each leave a tunnel draining.
  */
 const DRAINING_TUNNELS_MIN = 8
 
@@ -169,9 +169,9 @@ export class TenantQuotas {
   }
 
   /**
-   * Counts a tunnel that gives up its slot but keeps its streams. Such draining tunnels are limited
-   * like regular ones, or a tenant's agents could hold any number of them. Returns undefined if the
-   * limit is reached.
+   * Counts a draining tunnel, which no longer uses tunnel quota but still has open streams.
+   * Draining tunnels have their own limit, or a tenant's agents could keep any number of them open.
+   * Returns undefined if that limit is reached.
    */
   addDrainingTunnel(tenantId: string): Release | undefined {
     const usage = this.usages.get(tenantId)
@@ -238,7 +238,10 @@ export class TenantQuotas {
     if (this.processCount > 1 && isLimited(usage)) this.changedTenants.add(usage.tenantId)
   }
 
-  /** Called both before and after a tenant's limits change. */
+  /**
+   * Marks the usage for reporting if it is not zero. Called both before and after a tenant's limits
+   * change.
+   */
   private markChangedIfInUse(usage: Usage): void {
     if (usage.connections + usage.requests > 0) this.markChanged(usage)
   }
@@ -286,7 +289,7 @@ function endpointCount({ endpoints }: Usage, others: OtherProcessesUsage): numbe
 
 function closeTunnel(usage: Usage, endpointId: string): void {
   const tunnels = usage.endpoints.get(endpointId) ?? 0
-  assert(tunnels > 0, 'a tunnel is counted before it is closed')
+  assert(tunnels > 0, 'closed a tunnel that was not counted')
   usage.connections -= 1
   if (tunnels === 1) usage.endpoints.delete(endpointId)
   else usage.endpoints.set(endpointId, tunnels - 1)
@@ -296,7 +299,7 @@ function isLimited({ limits }: Usage): boolean {
   return limits.endpoints + limits.connections + limits.requestsInFlight > 0
 }
 
-/** A limit of 0 means unlimited. */
+/** Whether `count` has reached `limit`. A limit of 0 means unlimited. */
 function isReached(limit: number, count: number): boolean {
   return limit > 0 && count >= limit
 }

@@ -66,13 +66,14 @@ export class TenantDirectory {
   }
 
   /**
-   * Returns the value that distinguishes a run-time tenant from an earlier tenant with the same id.
+   * Returns the instance id of a tenant created at run time. It changes if the tenant is deleted
+   * and recreated with the same id.
    */
   getIncarnation(id: string): string | undefined {
     return this.incarnations.get(id)
   }
 
-  /** Whether that incarnation of the tenant was deleted and its id has been reused. */
+  /** Whether the tenant has been deleted and recreated since `incarnation` was read. */
   isReplaced(id: string, incarnation: string | undefined): boolean {
     return incarnation !== undefined && (this.incarnations.get(id) ?? incarnation) !== incarnation
   }

@@ -33,7 +33,7 @@ test("AgentAnnouncements: sends the node's features to agents that announced the
   )
 })
 
-test('movesFirst: is true for the announced feature or for the header that older builds send', () => {
+test('movesFirst: detects make-before-break support from the announced feature or the legacy x-piko-client header', () => {
   const agent = { ...UNANNOUNCED, features: new Set(['moves-first'] as const) }
   expect([
     movesFirst({}, UNANNOUNCED),

@@ -19,7 +19,10 @@ import type { Metrics } from '../../metrics/metrics.ts'
 
 const EMPTY = {}
 
-/** Exchanges the agent's and this node's feature announcements in the tunnel handshake. */
+/**
+ * Handles feature negotiation in the tunnel handshake: parses the agent's `x-piko-agent` header and
+ * builds the node's response headers.
+ */
 export class AgentAnnouncements {
   private readonly logger: Logger
   private readonly ignoredCounter: Counter
@@ -28,7 +31,7 @@ export class AgentAnnouncements {
     this.logger = logger
     this.ignoredCounter = metrics.counter(
       'piko_upstreams_announcements_ignored_total',
-      'x-piko-agent headers that were malformed or too long.',
+      'Number of x-piko-agent headers that were ignored because they were malformed or too long.',
     )
   }
 
@@ -50,8 +53,8 @@ export class AgentAnnouncements {
   }
 
   /**
-   * Returns the handshake response headers. Receiving the node's features tells the agent that its
-   * own were understood.
+   * Returns the handshake response headers that list the node's features. They also confirm to the
+   * agent that its announcement was understood.
    */
   responseHeaders(agent: AgentAnnouncement): Readonly<Record<string, string>> {
     if (agent === UNANNOUNCED) return EMPTY
@@ -73,8 +76,8 @@ export function buildNoticeHeader(
 }
 
 /**
- * Whether the listener, when asked to leave, opens its next tunnel before closing this one (make
- * before break).
+ * Whether the listener supports make-before-break: when asked to reconnect, it opens a new tunnel
+ * before closing the old one. On the wire, this feature is called `moves-first`.
  */
 export function movesFirst(headers: IncomingHttpHeaders, agent: AgentAnnouncement): boolean {
   return headers[CLIENT_HEADER] !== undefined || agent.features.has('moves-first')

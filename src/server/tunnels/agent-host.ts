@@ -16,8 +16,8 @@ interface AgentHostSettings {
 
 /**
  * Returns the host at which agents register on the proxy port, or undefined if they may not. The
- * active settings are validated again because they can be invalid even if the file is valid: keys
- * are not reloaded in a running process.
+ * running settings are validated again here. Keys cannot be reloaded, so after a reload the running
+ * settings can be invalid even though the file is valid.
  */
 export function getAgentHost(settings: AgentHostSettings): string | undefined {
   const { shareProxyPort, publicUrl } = settings.upstream
@@ -31,14 +31,14 @@ export function* validateAgentHost({ proxy, upstream }: AgentHostSettings): Iter
   const host = parseHost(upstream.publicUrl)
   if (host === '' || host.includes('*')) {
     yield toDiagnostic(
-      'needs upstream.public_url with a single host, such as https://piko.example.com',
+      'requires upstream.public_url with a non-wildcard host, such as https://piko.example.com',
     )
   } else if (proxy.hosts.some((rule) => rule.host === host)) {
-    yield toDiagnostic(`reserves ${host} for agents: remove it from proxy.hosts`)
+    yield toDiagnostic(`reserves ${host} for agents, but that host is also in proxy.hosts; remove it there`)
   }
   if (!isAuthEnabled(upstream.auth) && upstream.tenants.length === 0) {
     yield toDiagnostic(
-      'needs keys in upstream.auth: otherwise any client could register as an upstream',
+      'requires keys in upstream.auth: otherwise any client could register as an upstream',
     )
   }
   if (upstream.tls.clientCas !== '') {

@@ -30,7 +30,7 @@ function claimedHosts() {
   return { claims, hosts, logger, hasSessionTo }
 }
 
-test('ClaimedHosts: a claim lasts until shortly after its last tunnel closes', () => {
+test('ClaimedHosts: a host claim expires shortly after its last tunnel closes', () => {
   const { hosts, hasSessionTo } = claimedHosts()
   const [first, second] = [hosts.open([HOST], SHOP), hosts.open([HOST], SHOP)]
   first()
@@ -43,7 +43,7 @@ test('ClaimedHosts: a claim lasts until shortly after its last tunnel closes', (
   expect(hasSessionTo(HOST)).toBeUndefined()
 })
 
-test('ClaimedHosts: the lower of two endpoints wins, and the other gets a warning', () => {
+test('ClaimedHosts: when two endpoints claim a host, the lower route key wins and the losing endpoint gets a warning', () => {
   const { hosts, logger, hasSessionTo } = claimedHosts()
   hosts.open([HOST], WIKI)
   expect([logger.messages, hosts.getConflictWarning([HOST], WIKI)]).toEqual([[], undefined])
@@ -57,7 +57,7 @@ test('ClaimedHosts: the lower of two endpoints wins, and the other gets a warnin
   expect(hasSessionTo(HOST)).toBe(WIKI)
 })
 
-test("ClaimedHosts: an operator's rule takes precedence over any claim", () => {
+test("ClaimedHosts: an operator's host rule takes precedence over any agent's host claim", () => {
   const { hosts } = claimedHosts()
   expect(hosts.getConflictWarning(['ruled.example'], WIKI)).toBeUndefined()
   expect(hosts.getConflictWarning(['ruled.example', HOST], SHOP)).toContain(
@@ -65,7 +65,7 @@ test("ClaimedHosts: an operator's rule takes precedence over any claim", () => {
   )
 })
 
-test('ClaimedHosts: advertises up to 10,000 hosts and logs an error for the next', () => {
+test('ClaimedHosts: advertises up to 10,000 hosts and logs an error above that limit', () => {
   const { hosts, logger, hasSessionTo } = claimedHosts()
   for (let i = 0; i < 10_000; i++) hosts.open([`a${i}.example`], SHOP)
   expect(logger.messages).toEqual([])

@@ -4,24 +4,24 @@ import { RepeatFilter } from '../../std/repeat-filter.ts'
 import type { HostTarget } from '../hosts/host-directory.ts'
 import { toRouteKey, displayName, splitRouteKey } from '../tenants/route-key.ts'
 
-/** The total number of hosts that a node's listeners may claim. */
+/** The maximum number of custom domains that a node's listeners may claim in total. */
 const HOSTS_MAX = 10_000
 
-/** The minimum interval between warnings that a claim has no effect. */
+/** The minimum interval between repeated warnings about a conflicting host claim. */
 const WARNING_INTERVAL_MS = 3_600_000
 const TRACKED_WARNINGS_MAX = 1_000
 
 export interface ClaimedHostsOptions {
   /**
-   * Advertises a host's endpoint to all nodes. Undefined withdraws it, because no local listener
-   * claims the host any more.
+   * Advertises to all nodes which endpoint a host maps to. An undefined `routeKey` withdraws the
+   * mapping.
    */
   readonly advertise: (host: string, routeKey: RouteKey | undefined) => void
-  /** See HostDirectory. */
+  /** Returns the endpoint that a host currently maps to. See `HostDirectory.find`. */
   readonly find: (host: string) => HostTarget | undefined
   /**
-   * How long a claim outlives its last tunnel. The listener may be reconnecting, and its requests
-   * must not fall back to the endpoint named by the host's first label.
+   * How long a host claim is kept after its last tunnel closes. The listener may be reconnecting,
+   * and in the meantime its requests must not go to the endpoint named by the host's first label.
    */
   readonly lingerMs: number
   readonly logger: Logger
@@ -74,7 +74,7 @@ export class ClaimedHosts {
       return isSameEndpoint ? [] : `${host} (${displayName(toRouteKey(tenantId, endpointId))})`
     })
     if (conflicts.length === 0) return undefined
-    return `claimed hosts that lead to other endpoints: ${conflicts.join(', ')}`
+    return `some claimed hosts are already routed to other endpoints: ${conflicts.join(', ')}`
   }
 
   private claim(host: string, routeKey: RouteKey): boolean {

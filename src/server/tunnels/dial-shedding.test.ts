@@ -13,13 +13,14 @@ test.each([
   [FIRST_DIALS_PER_SECOND - 1, 1_000, false],
   [10_000, 899, false],
 ])(
-  'DialShedding: sheds at %i first dials per second with %i ms of work: %s',
+  'DialShedding: with %i listeners per second opening their first tunnel and %i ms of busy ' +
+    'time, load shedding is on: %s',
   (dials, busyMs, isOn) => {
     expect(after(dials, busyMs).isShedding(1_000)).toBe(isOn)
   },
 )
 
-test('DialShedding: stops shedding one second after the first dials stop', () => {
+test('DialShedding: load shedding stops one second after listeners stop opening their first tunnels', () => {
   const shedding = after(1_000, 1_000)
   expect([1_000, 1_999, 2_000].map((nowMs) => shedding.isShedding(nowMs))).toEqual([
     true,

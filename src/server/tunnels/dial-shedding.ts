@@ -5,8 +5,8 @@ import type { UpstreamError } from './upstream-errors.ts'
 const PERIOD_MS = 1_000
 
 /**
- * The node sheds load while event-loop utilization and the rate of first dials are both at or above
- * these thresholds.
+ * The node sheds load while event-loop utilization and the rate of handshakes from listeners with
+ * no tunnel are both at or above these thresholds.
  */
 const UTILIZATION_THRESHOLD = 0.9
 export const FIRST_DIALS_PER_SECOND = 50
@@ -18,9 +18,9 @@ export const SHED_ERROR: UpstreamError = {
 }
 
 /**
- * Load shedding for tunnel handshakes. An overloaded node refuses listeners that already have a
- * tunnel to another node, in favour of those that have none. A node that is busy only with requests
- * refuses nothing, since that load may last indefinitely.
+ * Load shedding for tunnel handshakes. During a reconnect storm, an overloaded node refuses
+ * listeners that already have a tunnel to another node, in favour of those that have none. Load
+ * from client requests alone never triggers shedding, since it may last indefinitely.
  */
 export class DialShedding {
   private readonly getBusyMs: () => number
@@ -32,13 +32,13 @@ export class DialShedding {
     this.getBusyMs = getBusyMs
   }
 
-  /** Records a dial with a valid token from a listener that has no tunnel yet. */
+  /** Records an authorized handshake from a listener that has no tunnel yet. */
   recordFirstDial(nowMs: number): void {
     this.reevaluate(nowMs)
     this.period.firstDials += 1
   }
 
-  /** Whether additional tunnels are currently refused. */
+  /** Whether the node is currently refusing listeners that already have a tunnel. */
   isShedding(nowMs: number): boolean {
     this.reevaluate(nowMs)
     return this.wasOverloaded

@@ -5,7 +5,7 @@ import { EndpointMachines } from './endpoint-machines.ts'
 
 const ORDERS = asRouteKey('orders')
 
-test('EndpointMachines: logs a second machine once and reports it to the listener', () => {
+test('EndpointMachines: when a second machine serves an endpoint, logs it once and warns the listener', () => {
   const logger = new RecordingLogger()
   const machines = new EndpointMachines(logger)
   machines.opened(ORDERS, { name: 'vm1' }, {})
@@ -20,7 +20,7 @@ test('EndpointMachines: logs a second machine once and reports it to the listene
   ])
 })
 
-test('EndpointMachines: a machine without tunnels does not count', () => {
+test('EndpointMachines: a machine whose tunnels have all closed no longer counts as serving the endpoint', () => {
   const machines = new EndpointMachines(new RecordingLogger())
   const closes = [1, 2].map(() => machines.opened(ORDERS, { name: 'vm1' }, {}))
   closes[0]?.()

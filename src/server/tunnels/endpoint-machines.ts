@@ -4,7 +4,7 @@ import type { RouteKey } from '../../cluster/route-key.ts'
 import type { Logger } from '../../log/logger.ts'
 import { BoundedSet } from '../../std/bounded-map.ts'
 
-/** The number of already logged endpoints to remember. */
+/** The capacity of the set that prevents logging the same endpoint twice. */
 const LOGGED_ENDPOINTS_MAX = 1_000
 
 /**
@@ -73,7 +73,7 @@ export class EndpointMachines {
     logFields: Readonly<Record<string, string>>,
   ): void {
     if (machines.length === 1 || !this.logged.add(routeKey)) return
-    this.logger.info('several machines serve the endpoint and share its requests', {
+    this.logger.info('endpoint has listeners on several machines; requests are load balanced across them', {
       ...logFields,
       machines: machines.join(', '),
     })

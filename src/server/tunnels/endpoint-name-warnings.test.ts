@@ -23,16 +23,16 @@ test('EndpointNameWarnings: warns once about an id that is not a valid host labe
   ])
 })
 
-test('EndpointNameWarnings: warns about an id that differs from others only by case', () => {
+test('EndpointNameWarnings: warns about endpoint IDs that differ only by case', () => {
   const { advice: names, logger } = advice(['Shop', 'shop', 'SHOP', 'sHOP', 'shoP'])
   names.registered(asRouteKey('shop'), 'shop', {})
   expect(logger.messages).toEqual([
     'this endpoint differs from Shop, SHOP, sHOP, … by case only: ' +
-      'clients have to name it in x-piko-endpoint',
+      'clients must select it with x-piko-endpoint',
   ])
 })
 
-test('EndpointNameWarnings: compares ids only within a tenant', () => {
+test('EndpointNameWarnings: compares endpoint IDs only within a tenant', () => {
   const { advice: names, logger } = advice(['acme\u001fShop', 'shop'])
   names.registered(asRouteKey('other\u001fshop'), 'shop', {})
   expect(logger.messages).toEqual([])
@@ -40,14 +40,14 @@ test('EndpointNameWarnings: compares ids only within a tenant', () => {
   expect(logger.messages.length).toBe(1)
 })
 
-test('EndpointNameWarnings: warns again after the set of reported endpoints overflows', () => {
+test('EndpointNameWarnings: repeats a warning after the deduplication cache overflows', () => {
   const { advice: names, logger } = advice()
   for (let i = 0; i <= 1_000; i++) names.registered(asRouteKey(`a ${i}`), `a ${i}`, {})
   names.registered(asRouteKey('a 0'), 'a 0', {})
   expect(logger.messages.length).toBe(1_002)
 })
 
-test('EndpointNameWarnings: agents get only the warnings that they cannot detect themselves', () => {
+test('EndpointNameWarnings: agents are warned only about problems that they cannot detect themselves', () => {
   const { advice: names } = advice(['Shop'])
   const text = names.getCaseWarning(asRouteKey('shop'), 'shop')
   expect(text).toContain('differs from Shop by case only')

@@ -3,7 +3,7 @@ import type { Logger } from '../../log/logger.ts'
 import { BoundedSet } from '../../std/bounded-map.ts'
 import { isHostLabel, INVALID_HOST_LABEL_WARNING } from '../../std/host-label.ts'
 
-/** The number of already reported endpoints to remember. */
+/** The capacity of the set that prevents warning about the same endpoint twice. */
 const WARNED_ENDPOINTS_MAX = 1_000
 
 /** The maximum number of ids listed in one warning. */
@@ -42,8 +42,8 @@ export class EndpointNameWarnings {
   }
 
   /**
-   * Returns a warning if the endpoint differs from others only by case. Only the node can know
-   * this, whereas the agent detects invalid DNS labels itself.
+   * Returns a warning if the endpoint id differs from other ids only by case. It is sent to the
+   * agent, which cannot detect this conflict itself.
    */
   getCaseWarning(routeKey: RouteKey, endpointId: string): string | undefined {
     const variants = this.caseVariants(routeKey.slice(0, -endpointId.length), endpointId)
@@ -51,8 +51,8 @@ export class EndpointNameWarnings {
     const shown = variants.slice(0, LISTED_IDS_MAX).join(', ')
     const more = variants.length > LISTED_IDS_MAX ? ', …' : ''
     return (
-      `this endpoint differs from ${shown}${more} by case only: clients must select it with ` +
-      'x-piko-endpoint'
+      `this endpoint id differs from ${shown}${more} by case only, so clients must select it ` +
+        'with the x-piko-endpoint header'
     )
   }
 }

@@ -4,7 +4,7 @@ import { ExpectedListeners } from './expected-listeners.ts'
 
 const LISTENER = { routeKey: asRouteKey('shop'), listenerId: 'a1' }
 
-test('ExpectedListeners: expects a listener for 30 s, on its own endpoint only', () => {
+test('ExpectedListeners: a listener is expected to reconnect for 30 s, and only to its own endpoint', () => {
   const expected = new ExpectedListeners()
   expected.add([LISTENER], 0)
   expect(expected.has(LISTENER, 29_999)).toBe(true)

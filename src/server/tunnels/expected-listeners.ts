@@ -3,16 +3,19 @@ import type { RouteKey } from '../../cluster/route-key.ts'
 /** Identifies a tunnel's listener. */
 export interface ListenerRef {
   readonly routeKey: RouteKey
-  /** Empty for agents that announce no id. Those are identified by their endpoint alone. */
+  /**
+   * The listener id. Empty for agents that announce none, which are identified by their endpoint
+   * alone.
+   */
   readonly listenerId: string
 }
 
-/** Longer than a listener takes to reconnect after it is asked to. */
+/** How long a listener is expected to reconnect. It must exceed the time that a reconnect takes. */
 const EXPECTED_TTL_MS = 30_000
 
 /**
- * The listeners that another worker of this node has asked to reconnect. They list this node in
- * `x-piko-avoid`, but must be accepted anyway.
+ * The listeners that another worker process of this node has asked to reconnect. They name this
+ * node in `x-piko-avoid`, but must be accepted anyway so that they can reach a different worker.
  */
 export class ExpectedListeners {
   /** When each entry expires, oldest first. */

@@ -67,7 +67,7 @@ class World {
     const block = createBlockFilter(Number.POSITIVE_INFINITY)
     this.handshake = new Handshake({
       gate: this.gate({ grant: undefined, tenantId: '', field: undefined, ...identity }),
-      origins: { refusal: () => options.foreignOrigin } as unknown as OriginCheck,
+      origins: { validate: () => options.foreignOrigin } as unknown as OriginCheck,
       quotas: new TenantQuotas([tenant as never], exceeded),
       tenants: new TenantDirectory([], options.tenantNamespaces),
       tenantHosts: new Map([['acme', ['app.customer.com']]]),
@@ -93,7 +93,7 @@ class World {
         this.refused.push(denied.refused)
         return denied
       },
-      expiryOf: ({ grant }: Identity) => grant?.expiresAtMs ?? Number.POSITIVE_INFINITY,
+      getExpiryMs: ({ grant }: Identity) => grant?.expiresAtMs ?? Number.POSITIVE_INFINITY,
     }
     return gate as unknown as PortGate
   }
@@ -220,7 +220,7 @@ test('Handshake: rejects a renewed token for a blocked endpoint or a different t
   expect(next({ tenantId: 'acme' })).toMatchObject({ error: 'unknown tenant' })
 })
 
-test('Handshake: renewed tokens use a per-client verification queue, separate from dials', async () => {
+test('Handshake: token renewals use a per-client verification queue, separate from the queue for new tunnels', async () => {
   const world = new World({ identity: { grant: GRANT } })
   const registration = await world.register('/piko/v1/upstream/shop')
   for (const clientIp of [registration.clientIp, '2001:db8::1', '2001:db8::2']) {
@@ -230,7 +230,7 @@ test('Handshake: renewed tokens use a per-client verification queue, separate fr
   expect(world.lines[2]).toBe(world.lines[3])
 })
 
-test('Handshake: a listener without an announcement does not move before its tunnel closes', async () => {
+test('Handshake: a listener that announces no features is registered without make-before-break support', async () => {
   const world = new World({ liveNodes: 2 })
   const registration = await world.register('/piko/v1/upstream/shop')
   expect(registration).toMatchObject({
@@ -248,7 +248,7 @@ test('Handshake: without tenant namespaces, the route key is the plain endpoint 
   expect(await world.register('/piko/v1/upstream/shop')).toMatchObject({ routeKey: 'shop' })
 })
 
-test('Handshake: a draining node sends listeners elsewhere before it checks any limit', async () => {
+test('Handshake: a draining node redirects listeners to other nodes before it checks any limit', async () => {
   const world = new World({ liveNodes: 2, maxTunnels: 1 })
   world.limits.opened('192.0.2.9')
   world.handshake.leave()
@@ -261,7 +261,7 @@ test('Handshake: a draining node sends listeners elsewhere before it checks any 
   expect(world.exceeded).toEqual([])
 })
 
-test("Handshake: sends a listener's second tunnel to another node", async () => {
+test("Handshake: redirects a listener's second tunnel to another node", async () => {
   const world = new World({ liveNodes: 3, hasJustOpened: true })
   expect(await world.register('/piko/v1/upstream/shop')).toEqual({
     status: 503,

@@ -48,13 +48,16 @@ export interface Registration extends AdmittedToken {
   readonly renewsToken: boolean
   /** The client IP, as reported by trusted proxies. */
   readonly clientIp: string
-  /** 0 behind a proxy that reports only the address. */
+  /** The client's source port, or 0 behind a proxy that reports only the IP. */
   readonly clientPort: number
   readonly agent: AgentAnnouncement
   readonly movesFirst: boolean
-  /** Whether the listener wants to be asked to reconnect when more nodes join. */
+  /**
+   * Whether the listener wants tunnels to more nodes than are currently live. It is asked to
+   * reconnect when a node joins.
+   */
   readonly isSoleTunnel: boolean
-  /** Whether the tunnel replaces one that the listener was asked to leave. */
+  /** Whether this tunnel replaces one that is being drained. */
   readonly isMove: boolean
   /** Releases the tunnel's slot in its tenant's quota. Idempotent. */
   readonly release: Release
@@ -93,12 +96,12 @@ export class Handshake {
     this.options = options
   }
 
-  /** Starts sending new listeners to other nodes. */
+  /** Starts draining: new listeners get a 503, so that they connect to another node. */
   leave(): void {
     this.isLeaving = true
   }
 
-  /** Undoes `leave`. */
+  /** Cancels draining: new listeners are accepted again. */
   stay(): void {
     this.isLeaving = false
   }
@@ -121,8 +124,8 @@ export class Handshake {
     { endpointId, hosts, routeKey, tenantId, clientIp }: Registration,
     authorization: string,
   ): AdmittedToken | UpstreamError | Promise<AdmittedToken | UpstreamError> {
-    // Use a separate verification queue, so that bad tokens in dials from the same address cannot
-    // cause a tunnel to close.
+    // Verify renewed tokens in a separate queue. Otherwise a flood of bad handshakes from the same
+    // address could delay the renewal until the tunnel closes.
     const queueKey = `tunnels of ${clientNetwork(clientIp)}`
     const credentials = { ...findCredentials(['authorization', authorization], queueKey), tenantId }
     return whenResolved(this.admit(credentials, endpointId, hosts), (authorized) => {
@@ -134,7 +137,10 @@ export class Handshake {
     })
   }
 
-  /** `hosts` is undefined if the listener's host list is malformed. */
+  /**
+   * Verifies a listener's token, endpoint and host claims. `hosts` is undefined if the host list is
+   * malformed.
+   */
   private admit(
     credentials: Credentials,
     endpointId: string,
@@ -201,7 +207,8 @@ export class Handshake {
   }
 
   /**
-   * Like `register`, for a tunnel that gave up its slot. Returns undefined if no slot is available.
+   * Re-acquires quota for a tunnel that released it while unresponsive. Returns undefined if the
+   * node is draining or a limit is reached.
    */
   readmit({ tenantId, endpointId, clientIp }: Registration): Release | undefined {
     const { limits, quotas } = this.options
@@ -218,8 +225,8 @@ export class Handshake {
   }
 
   /**
-   * Checks the listener's host claims. Only a token can permit a host. Tenants sign their own
-   * tokens, so the node's settings restrict them further.
+   * Checks that the listener may claim these hosts. The token must permit each host. Tenants sign
+   * their own tokens, so their hosts must also be allowed by the node's configuration.
    */
   private checkHostClaims(
     hosts: readonly string[],

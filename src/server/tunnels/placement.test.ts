@@ -32,12 +32,13 @@ test.each([
   [{ 'x-piko-wants-nodes': '3' }, 2, true],
   [{ 'x-piko-wants-nodes': '3' }, 3, false],
   [{ 'x-piko-wants-nodes': 'many' }, 1, false],
-])('Placement: a listener sending %j to a cluster of %i wants more nodes: %s', (...row) => {
+])('Placement: a listener that sends the headers %j in a %i-node cluster needs tunnels to ' +
+  'more nodes: %s', (...row) => {
   const [headers, liveNodes, isShort] = row
   expect(placement(liveNodes).isShortOfNodes(headers)).toBe(isShort)
 })
 
-test.each(['n%2F1', 'n2, n%2F1', ' n%2F1 ,n2'])('Placement: %j avoids this node', (nodes) => {
+test.each(['n%2F1', 'n2, n%2F1', ' n%2F1 ,n2'])('Placement: redirects a listener whose x-piko-avoid header %j lists the local node', (nodes) => {
   const headers = { 'x-piko-avoid': nodes }
   const why = placement().findRedirectReason(headers, LISTENER, tunnels())
   expect(why).toBe('the listener avoids this node')
@@ -46,12 +47,12 @@ test.each(['n%2F1', 'n2, n%2F1', ' n%2F1 ,n2'])('Placement: %j avoids this node'
   expect(placement().findRedirectReason(headers, LISTENER, renewing)).toBeUndefined()
 })
 
-test('Placement: accepts a listener that avoids only other nodes', () => {
+test('Placement: accepts a listener whose x-piko-avoid header lists only other nodes', () => {
   const headers = { 'x-piko-avoid': 'n2,n%2F11,n/1' }
   expect(placement().findRedirectReason(headers, LISTENER, tunnels())).toBeUndefined()
 })
 
-test('Placement: sends a second tunnel opened right after the first to another node', () => {
+test("Placement: redirects a listener's second tunnel to another node if it is opened right after the first", () => {
   const opened = tunnels({ hasJustOpened: true })
   expect(placement(2).findRedirectReason({}, LISTENER, opened)).toBe(
     'the listener has a tunnel to this node',
@@ -60,25 +61,25 @@ test('Placement: sends a second tunnel opened right after the first to another n
   expect(placement(2).findRedirectReason({}, LISTENER, tunnels())).toBeUndefined()
 })
 
-test('Placement: accepts extra tunnels from a listener that holds them deliberately', () => {
+test('Placement: accepts an additional tunnel from a listener that sends x-piko-holds', () => {
   const headers = { 'x-piko-holds': '3' }
   const opened = tunnels({ hasJustOpened: true })
   expect(placement().findRedirectReason(headers, LISTENER, opened)).toBeUndefined()
 })
 
-test("Placement: the node with the most tunnels accepts only a holding listener's first tunnel", () => {
+test("Placement: the node with the most tunnels redirects a listener's second tunnel even if it sends x-piko-holds", () => {
   const why = (set: TunnelSet) =>
     placement(2, true).findRedirectReason({ 'x-piko-holds': '0' }, LISTENER, set)
   expect(why(tunnels())).toBeUndefined()
   expect(why(tunnels({ hasJustOpened: true }))).toBe('the listener has a tunnel to this node')
 })
 
-test('Placement: a refusal reports the number of other nodes, not counting a draining node', () => {
+test('Placement: a refusal reports the number of other nodes, excluding draining nodes', () => {
   expect(placement(3).redirectHeaders(false)).toEqual({ 'x-piko-other-nodes': '2' })
   expect(placement(3).redirectHeaders(true)).toEqual({ 'x-piko-other-nodes': '3' })
 })
 
-test('Placement: a listener that holds several tunnels here counts as stuck for a few seconds', () => {
+test('Placement: a dial with x-piko-holds: 3 marks a listener as unable to reach other nodes for a few seconds', () => {
   vi.useFakeTimers()
   onTestFinished(() => void vi.useRealTimers())
   const node = placement()

@@ -12,22 +12,29 @@ import type { ListenerRef } from './expected-listeners.ts'
 import type { TunnelSet } from './tunnel-set.ts'
 import type { DialledListeners } from './upstream-demand.ts'
 
-/** The default for listeners that do not send `x-piko-wants-nodes`. */
+/** The number of nodes that a listener wants tunnels to, unless it sends `x-piko-wants-nodes`. */
 const DEFAULT_WANTED_NODES = 2
 
-/** A listener that holds this many tunnels here is unlikely to reach another node without help. */
+/**
+ * A listener with this many extra tunnels to this node (`x-piko-holds`) counts as stuck: the load
+ * balancer keeps sending it here.
+ */
 const STUCK_HOLDS = 3
-/** Longer than the interval between a listener's dials. */
+/**
+ * How long a listener counts as stuck after its last handshake. It must exceed the listener's retry
+ * interval.
+ */
 const STUCK_MS = 4_000
 /**
- * How long to cache `hasMostTunnels`. Counting all nodes' tunnels on every dial of a reconnect
- * storm would be too expensive.
+ * How long to cache the result of `hasMostTunnels`. Counting all nodes' tunnels for every handshake
+ * would be too expensive during a reconnect storm.
  */
 const COUNT_CACHE_MS = 250
 
 /**
- * Handles the handshake headers that spread a listener's tunnels across nodes. Behind a load
- * balancer a listener cannot choose a node, so it can only be refused and dial again.
+ * Handles the handshake headers that spread a listener's tunnels across nodes. A listener behind a
+ * load balancer cannot choose its node, so an unwanted node refuses the handshake and the listener
+ * retries.
  */
 export class Placement implements DialledListeners {
   private readonly node: string
@@ -49,7 +56,7 @@ export class Placement implements DialledListeners {
     return this.liveNodes() < 2
   }
 
-  /** Records a dial from a listener with a valid token. */
+  /** Records a handshake from a listener with a valid token. */
   recordDial(headers: IncomingHttpHeaders): void {
     if (Number(headers[HOLDS_HEADER]) >= STUCK_HOLDS) this.stuckAtMs = performance.now()
     if (this.isMove(headers)) this.movedHereMs = performance.now()
@@ -73,19 +80,19 @@ export class Placement implements DialledListeners {
   }
 
   /**
-   * Whether the listener deliberately opens extra tunnels to this node. A least-connections load
-   * balancer keeps choosing this node until it has more connections.
+   * Whether the listener deliberately keeps extra tunnels to this node open. It does so to raise
+   * this node's connection count, so that a least-connections load balancer picks another node.
    */
   private isHolding(headers: IncomingHttpHeaders): boolean {
     return headers[HOLDS_HEADER] !== undefined
   }
 
-  /** Whether the tunnel replaces one that the listener was asked to leave. */
+  /** Whether the new tunnel replaces one that is being drained. */
   isMove(headers: IncomingHttpHeaders): boolean {
     return headers[MOVES_HEADER] !== undefined
   }
 
-  /** Whether this is an additional tunnel: the listener already has one, and is keeping it. */
+  /** Whether the listener already has a tunnel and is opening an additional one for redundancy. */
   isAdditionalTunnel(headers: IncomingHttpHeaders): boolean {
     return !this.isMove(headers) && (headers[AVOID_HEADER] !== undefined || this.isHolding(headers))
   }
@@ -107,9 +114,9 @@ export class Placement implements DialledListeners {
   }
 
   /**
-   * A least-connections load balancer never chooses the node with the most tunnels. If this node
-   * has the most, the listener came for another reason, such as a URL that points only here, and
-   * extra tunnels will not help.
+   * Whether extra tunnels cannot help the listener reach another node. A least-connections load
+   * balancer never picks the node with the most tunnels. If this is that node, the listener came
+   * for another reason, such as a URL that points only here.
    */
   private get isHoldingFutile(): boolean {
     const nowMs = performance.now()
@@ -119,8 +126,8 @@ export class Placement implements DialledListeners {
   }
 
   /**
-   * The headers for a response that sends the listener elsewhere. A draining node is already
-   * excluded from the live count.
+   * Returns the response header that tells a refused listener how many other nodes are live. A
+   * draining node is already excluded from the live count.
    */
   redirectHeaders(isLeaving: boolean): Readonly<Record<string, string>> {
     return { [OTHER_NODES_HEADER]: String(this.liveNodes() - (isLeaving ? 0 : 1)) }

@@ -76,14 +76,14 @@ test('Rebalancer: an overloaded node sheds upstreams every second until it reach
   expect(world.shed.slice(2).reduce((sum, count) => sum + count, 0)).toBeLessThanOrEqual(4)
 })
 
-test('Rebalancer: sheds nothing on a single node or without a threshold', () => {
+test('Rebalancer: sheds no upstreams in a single-node cluster or if no threshold is set', () => {
   const [alone, off] = [new World(100), new World(100, { threshold: 0 })]
   off.join('n2')
   vi.advanceTimersByTime(10_000)
   expect([alone.shed, off.shed]).toEqual([[], []])
 })
 
-test('Rebalancer: ignores nodes that are unreachable, have left or are leaving', () => {
+test('Rebalancer: ignores nodes that are unreachable, have left or are shutting down', () => {
   const world = new World(100)
   for (const id of ['unreachable', 'left', 'leaving']) world.join(id)
   world.table.markUnreachable('unreachable', 0)
@@ -93,7 +93,7 @@ test('Rebalancer: ignores nodes that are unreachable, have left or are leaving',
   expect(world.shed).toEqual([])
 })
 
-test('Rebalancer: does nothing after it is stopped', () => {
+test('Rebalancer: sheds no upstreams after it is stopped', () => {
   const world = new World(100)
   world.join('n2')
   world.rebalancer.stop()
@@ -101,7 +101,7 @@ test('Rebalancer: does nothing after it is stopped', () => {
   expect(world.shed).toEqual([])
 })
 
-test('Rebalancer: sends upstreams to a node that requests them until both have the same number', () => {
+test('Rebalancer: hands upstreams to a node that requests them until both nodes have the same number', () => {
   const world = new World(45, { threshold: 0 })
   world.join('n2', 29)
   vi.advanceTimersByTime(1_000)
@@ -114,7 +114,7 @@ test('Rebalancer: sends upstreams to a node that requests them until both have t
   expect([world.lent.length, world.shed]).toEqual([1, []])
 })
 
-test('Rebalancer: only the node with the fewest upstreams requests more, and it gives none away', () => {
+test('Rebalancer: only the node with the fewest upstreams requests more, and that node sheds no upstreams', () => {
   const [middle, least] = [new World(45), new World(28)]
   for (const world of [middle, least]) {
     world.listeners.hasStuckListener = true
@@ -132,7 +132,7 @@ test('Rebalancer: only the node with the fewest upstreams requests more, and it 
   expect([middle.lent.map(([count]) => count), least.lent]).toEqual([[6], []])
 })
 
-test('Rebalancer: requests upstreams while a listener cannot reach another node', () => {
+test('Rebalancer: requests upstreams from peers while a local listener cannot reach another node', () => {
   const world = new World(29)
   world.join('n2', 30)
   world.listeners.hasStuckListener = true

@@ -13,7 +13,7 @@ import { UpstreamDemand, type DialledListeners } from './upstream-demand.ts'
 /** How often a node compares its load with its peers. */
 const INTERVAL_MS = 1_000
 
-/** The maximum number of upstreams to send in one round to a node that requests some. */
+/** The maximum number of upstreams to hand over per round to a peer that has requested more. */
 const LENT_MAX = 50
 
 export interface RebalancerOptions {
@@ -28,7 +28,7 @@ export interface RebalancerOptions {
 
 /** The upstreams of this node or of one of its workers. */
 export interface SheddingUpstreams {
-  /** The number of upstreams that have not been asked to leave. */
+  /** The number of active upstreams, excluding those that are draining. */
   readonly stayingCount: number
   redial(request: Rebalancing): void
   /** Each worker's upstreams, if the node has workers. */
@@ -36,9 +36,9 @@ export interface SheddingUpstreams {
 }
 
 /**
- * Rebalances upstreams across the cluster. Sends some away while this node has far more than the
- * average, or while a node with no more than this one requests some (UpstreamDemand). Otherwise it
- * balances this node's workers.
+ * Rebalances upstreams across the cluster by asking listeners to reconnect. A node sheds upstreams
+ * if it has far more than the average, or if a peer with no more upstreams has requested some (see
+ * UpstreamDemand). Otherwise it rebalances between its own workers.
  */
 export class Rebalancer {
   private readonly options: RebalancerOptions
@@ -81,8 +81,8 @@ export class Rebalancer {
   }
 
   /**
-   * Balances the workers. When one dies, its tunnels move to the others before its replacement has
-   * started.
+   * Rebalances upstreams between worker processes. They become uneven when a worker dies, because
+   * its listeners reconnect to the other workers before it is replaced.
    */
   private balanceWorkers(peerCounts: readonly number[]): void {
     const { config, upstreams, logger } = this.options
@@ -105,7 +105,10 @@ export class Rebalancer {
     this.options.advertise(SEEKS_UPSTREAMS_KEY, String(seeksUpstreams))
   }
 
-  /** A least-connections load balancer sends every dial to the node with the fewest tunnels. */
+  /**
+   * Whether this node has the fewest upstreams and some peer has more. A least-connections load
+   * balancer then sends all new tunnels here.
+   */
   private hasFewest(peerCounts: readonly number[]): boolean {
     const local = this.options.upstreams.stayingCount
     return Math.min(...peerCounts) >= local && Math.max(...peerCounts) > local
@@ -118,12 +121,15 @@ interface Peer {
   readonly count: number
 }
 
-/** Finds the peer that requests upstreams. If several briefly do, picks the one with the fewest. */
+/**
+ * Finds the peer that is requesting upstreams. If there are several, picks the one with the fewest
+ * tunnels.
+ */
 function findSeeker(peers: readonly Peer[]): Peer | undefined {
   return peers.filter(({ node }) => node.seeksUpstreams).sort((a, b) => a.count - b.count)[0]
 }
 
-/** Returns the peers that upstreams can move to. */
+/** Returns the peers that can accept listeners: those that are reachable and not draining. */
 export function getStayingPeers(table: ClusterTable): readonly Peer[] {
   const nodes = [...table.nodes()].filter((node) => {
     const isOther = node !== table.localNode && !node.isWorker

@@ -61,8 +61,8 @@ const limitsSection = section(
       max: 1_000_000,
       reload: 'workers',
       help:
-        'Maximum concurrent requests and connections per tunnel. Further ones go to another ' +
-        'upstream.',
+        'Maximum concurrent requests and connections per tunnel. Excess requests are sent to ' +
+          'another upstream.',
     }),
     maxUnackedStreams: integer({
       default: 256,
@@ -100,15 +100,15 @@ const rebalanceSection = section(
       default: 0.005,
       min: 0,
       max: 1,
-      help: 'Upstreams to shed per second, as a fraction of the average.',
+      help: 'Upstreams to shed per second, as a fraction of the average number of upstreams per node.',
     }),
     minConns: integer({
       default: 50,
       min: 0,
-      help: 'A node with fewer upstreams than this never sheds any.',
+      help: 'Minimum number of upstreams that a node must have before it sheds any.',
     }),
   },
-  { help: 'Rebalancing of upstreams across nodes and workers after one joins.' },
+  { help: 'Rebalancing of upstreams after a node or worker joins.' },
 )
 
 const enrollmentSection = section(

@@ -24,7 +24,7 @@ test('TcpEndpointAdvertiser: advertises an endpoint while all its upstreams are 
   expect(isTcpWith('a')).toBe(false)
 })
 
-test('TcpEndpointAdvertiser: each process advertises at most its share of the limit', () => {
+test('TcpEndpointAdvertiser: each process advertises at most its share of the TCP endpoint limit', () => {
   const isTcpWith = scene(TCP_ENDPOINTS_MAX / 2)
   expect(['a', 'b', 'c'].map((id) => isTcpWith(id, 'tcp-only'))).toEqual([true, true, false])
 })

@@ -4,8 +4,8 @@ import type { RouteKey } from '../../cluster/route-key.ts'
 import type { TlsEndpointAdvertiserOptions } from './tls-endpoint-advertiser.ts'
 
 /**
- * The maximum number of endpoints that a node advertises as TCP-only. Further ones are treated as
- * HTTP. A node has a limited number of gossip keys, and routing has priority.
+ * The maximum number of endpoints that a node advertises as TCP-only. Any others are treated as
+ * HTTP. The limit reserves the node's remaining gossip keys for routing.
  */
 export const TCP_ENDPOINTS_MAX = 10_000
 
@@ -34,9 +34,9 @@ export class TcpEndpointAdvertiser {
   }
 
   /**
-   * Call when the endpoint's local upstreams change. Gossip preserves the order of a node's keys,
-   * so call this before the endpoint is advertised and after it is withdrawn. No node then mistakes
-   * it for HTTP in between.
+   * Updates whether the endpoint is advertised as TCP-only. Call this when its local upstreams
+   * change: before the endpoint is advertised, and after it is withdrawn. Gossip preserves key
+   * order, so no node briefly mistakes the endpoint for HTTP.
    */
   update(routeKey: RouteKey): void {
     const { registry, membership, processCount } = this.options

@@ -9,8 +9,8 @@ export interface TlsEndpointAdvertiserOptions {
     withdraw(key: string): void
   }
   /**
-   * How long the advertisement outlives the last agent. The agent may be reconnecting, and clients
-   * must not be served the node's certificate in the meantime.
+   * How long an endpoint stays advertised as TLS passthrough after its last agent disconnects. The
+   * agent may be reconnecting, and clients must not get the node's certificate in the meantime.
    */
   readonly lingerMs: number
 }
@@ -24,7 +24,10 @@ export class TlsEndpointAdvertiser {
     this.options = options
   }
 
-  /** Call when the endpoint's local upstreams change. */
+  /**
+   * Updates whether the endpoint is advertised as TLS passthrough. Call this when its local
+   * upstreams change.
+   */
   update(routeKey: RouteKey): void {
     const { advertised } = this
     const hasTls = this.hasTls(routeKey)

@@ -14,7 +14,7 @@ function watched(afterMs: number): { events: string[]; expiry: TokenExpiry } {
   return { events, expiry }
 }
 
-test('TokenExpiry: reports expiring between 30 s and 15 s before expiry', () => {
+test('TokenExpiry: signals that a token is expiring 15 to 30 s before it expires', () => {
   const { events } = watched(3_600_000)
   vi.advanceTimersByTime(3_569_999)
   expect(events).toEqual([])

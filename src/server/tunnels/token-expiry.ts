@@ -2,7 +2,10 @@ import { TIMER_MAX_MS } from '../../std/duration.ts'
 
 /** Callbacks for a token's expiry. */
 export interface TokenExpiryHandler {
-  /** Called shortly before the token expires. A listener that cannot renew it must reconnect. */
+  /**
+   * Called shortly before the token expires. A listener that cannot renew its token must then
+   * reconnect.
+   */
   expiring(): void
   /** Called when the token has expired. No further callbacks follow. */
   expired(): void
@@ -18,7 +21,10 @@ const LEAD_MIN_MS = 1_500
 const LEAD_MAX_MS = 30_000
 const LEAD_FRACTION_MAX = 0.6
 
-/** A token's schedule, as Unix times in ms. Infinite for a token that never expires. */
+/**
+ * When a token is due for renewal and when it expires, as Unix times in ms. Infinite for a token
+ * that never expires.
+ */
 export interface TokenSchedule {
   /** When the listener should send a new token over the open tunnel. */
   readonly renewAtMs: number

@@ -44,7 +44,7 @@ test('TunnelEvents: reports a listener with several tunnels to the node only onc
   ])
 })
 
-test('TunnelEvents: a tunnel that moves to another node emits no event on either node', () => {
+test('TunnelEvents: a listener that reconnects to another node emits no event on either node', () => {
   const { heard, events } = recorded()
   const end = events.opened(registration('a1'))
   events.opened(registration('a2', true))
@@ -53,7 +53,7 @@ test('TunnelEvents: a tunnel that moves to another node emits no event on either
   expect(heard).toEqual([])
 })
 
-test('TunnelEvents: reports a disconnect if a listener that was asked to move fails instead', () => {
+test('TunnelEvents: reports a disconnect if a listener that was asked to reconnect fails instead', () => {
   const { heard, events } = recorded()
   events.opened(registration('a1'))({ ...MOVED, code: 'keep-alive-timeout' })
   events.opened(registration('a1'))({ ...MOVED, hasExpired: true })

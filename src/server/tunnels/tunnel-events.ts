@@ -11,9 +11,11 @@ export interface TunnelEnd {
 }
 
 /**
- * Emits events when listeners connect to or disconnect from this node. Replacing a tunnel emits
- * nothing for either the old or the new one, because every tunnel moves in a rolling restart. A
- * listener's tunnels count as one, because it briefly opens several while looking for another node.
+ * Emits events when listeners connect to or disconnect from this node.
+ *
+ * Replacing a tunnel emits no events, or a rolling restart would emit them for every tunnel. All of
+ * a listener's tunnels count as one connection, because a listener briefly opens several while
+ * looking for another node.
  */
 export class TunnelEvents {
   private readonly emit: (event: NewEvent) => void

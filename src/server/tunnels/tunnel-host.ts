@@ -23,9 +23,9 @@ import type { TunnelSessionConfig } from './tunnel-session-config.ts'
 import { TunnelToken, type AdmittedToken, type TunnelTokenHandler } from './tunnel-token.ts'
 import { Tunnel, type TunnelHandler } from './tunnel.ts'
 
-/** Is notified when tunnels open and close. */
+/** Receives tunnel open and close notifications, for features such as usage accounting. */
 export interface TunnelUsage {
-  /** Returns a function to call when the tunnel closes. */
+  /** Records that a tunnel has opened. Returns a function to call when it closes. */
   tunnelOpened(tenantId: string, endpointId: string, tunnel: Tunnel): () => void
 }
 
@@ -35,7 +35,8 @@ export interface TunnelHostOptions {
   readonly tunnels: TunnelSet
   readonly limits: TunnelLimits
   /**
-   * A second set of the same limits, for tunnels that accept no requests but still have streams.
+   * The limits on draining tunnels, which accept no new requests but still have open streams. They
+   * have the same values as `limits`, but are counted separately.
    */
   readonly drainingLimits: TunnelLimits
   readonly quotas: Pick<TenantQuotas, 'addDrainingTunnel'>
@@ -81,17 +82,17 @@ export class TunnelHost {
 }
 
 /**
- * A tunnel and its bookkeeping. Where it is registered depends on its state:
+ * Manages a tunnel's registrations. They depend on the tunnel's state:
  *
- *                                                         serving  has left   silent
- *     the upstream registry                                 x
- *     its slot in the node and tenant limits                x
- *     its presence: hosts, machines, features, events       x         x
- *     the tunnel set and token tracking                     x         x         x
+ *                                                active   deregistered   unresponsive
+ *     upstream registry                            x
+ *     node and tenant tunnel limits                x
+ *     presence: hosts, machines, usage, events     x           x
+ *     tunnel set and token tracking                x           x              x
  *
- * A silent tunnel therefore looks like a lost one, but can still be found by anything that closes
- * tunnels. A tunnel that left while it was silent does not regain its presence, since its listener
- * has another tunnel.
+ * An unresponsive tunnel therefore appears disconnected, but code that closes tunnels can still
+ * find it. If it was deregistered while unresponsive, its presence is not restored on recovery,
+ * since its listener has another tunnel.
  */
 class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
   private readonly host: TunnelHost
@@ -100,7 +101,10 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
   private readonly logFields: Readonly<Record<string, string>>
   private readonly tunnel: Tunnel
   private readonly token: TunnelToken
-  /** Releases the tunnel's slot in the node's limits, either the regular or the draining ones. */
+  /**
+   * Releases the tunnel's slot in the node's tunnel limit, or in the draining limit once it is
+   * draining.
+   */
   private releaseNodeSlot: () => void
   /** Releases the tunnel's slot in its tenant's quota. Idempotent. */
   private release: Release
@@ -160,7 +164,7 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
   resumed(): void {
     const { handshake, limits, tunnels, logger } = this.host.options
     const { tunnel, registration } = this
-    logger.info('upstream responds again', this.logFields)
+    logger.info('upstream is responsive again', this.logFields)
     if (tunnel.hasLeft) return
     const release = handshake.readmit(registration)
     if (release === undefined) return tunnels.redial({ reason: 'lost-its-place', tunnel })
@@ -227,7 +231,8 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
   }
 
   expiring(): void {
-    // The next tunnel opens before this one closes, so free the quota slot for it.
+    // A make-before-break listener opens its new tunnel before closing this one, so release the
+    // tenant quota now.
     if (this.registration.movesFirst) this.release()
     this.isRenewing = true
     this.host.options.tunnels.redial({ reason: 'token-expires', tunnel: this.tunnel })
@@ -240,7 +245,10 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
     this.tunnel.expire(graceMs())
   }
 
-  /** Registers the tunnel as an upstream and publishes its presence. */
+  /**
+   * Registers the tunnel as an upstream, and records its host claims, machine, usage and connect
+   * event.
+   */
   private publish(registration: Registration): void {
     const { registry, claimedHosts, endpointMachines, usage, events } = this.host.options
     const { routeKey, hosts, agent, tenantId, endpointId } = registration
@@ -254,7 +262,9 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
     this.unregister = registry.add(routeKey, this.tunnel)
   }
 
-  /** Undoes `publish`. Idempotent. */
+  /**
+   * Removes the tunnel from routing and releases everything that `publish` recorded. Idempotent.
+   */
   private unpublish(code: TunnelEnd['code']): void {
     const { endPresence, hasExpired } = this
     this.endPresence = undefined
@@ -263,8 +273,8 @@ class RegisteredTunnel implements TunnelHandler, TunnelTokenHandler {
   }
 
   /**
-   * Moves the tunnel to the draining limits, freeing its slot for the listener's next tunnel.
-   * Returns false if too many tunnels are draining.
+   * Counts the tunnel against the draining limits instead of the regular ones, which makes room for
+   * the listener's next tunnel. Returns false if too many tunnels are already draining.
    */
   private yieldSlot(): boolean {
     if (this.isDraining) return true

@@ -10,7 +10,10 @@ export interface TunnelLimitsOptions {
   readonly exceeded: (limit: 'max_tunnels' | 'max_tunnels_per_address', address: string) => void
 }
 
-/** Listeners of every version retry after these two statuses. */
+/**
+ * The errors for exceeded tunnel limits. They use 503 and 429 because listeners of every version
+ * retry on those statuses.
+ */
 const NODE_FULL: UpstreamError = { status: 503, error: 'too many tunnels on this node' }
 const ADDRESS_FULL: UpstreamError = { status: 429, error: 'too many tunnels from this address' }
 

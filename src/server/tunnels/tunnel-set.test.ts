@@ -92,7 +92,7 @@ const drainOptions = (more: Partial<DrainOptions> = {}): DrainOptions => ({
   ...more,
 })
 
-test('TunnelSet: counts streams and the upstreams that have not been asked to leave', () => {
+test('TunnelSet: counts open streams and non-draining upstreams', () => {
   const world = new World()
   const [first, second] = [world.add(), world.add()]
   first.streamCount = 2
@@ -123,7 +123,7 @@ test('TunnelSet: drain completes when the last tunnel closes', async () => {
   await drained
 })
 
-test('TunnelSet: drain staggers listeners 5 ms apart, with at most two per interval', () => {
+test('TunnelSet: drain staggers reconnect requests, with at most two listeners per 5 ms', () => {
   const world = new World()
   const tunnels = world.addMany(100)
   void world.stop(drainOptions())
@@ -135,7 +135,7 @@ test('TunnelSet: drain staggers listeners 5 ms apart, with at most two per inter
   expect(tunnels.map(({ notices }) => notices.length)).toEqual(tunnels.map(() => 1))
 })
 
-test('TunnelSet: drain asks all listeners within a quarter of its deadline', () => {
+test('TunnelSet: drain asks all listeners to reconnect within the first quarter of the drain timeout', () => {
   const world = new World()
   const tunnels = world.addMany(1_000)
   void world.stop(drainOptions({ withinMs: 400 }))
@@ -143,7 +143,7 @@ test('TunnelSet: drain asks all listeners within a quarter of its deadline', () 
   expect(noticed(tunnels)).toBe(1_000)
 })
 
-test('TunnelSet: drain asks all listeners at once if there is no other node', () => {
+test('TunnelSet: drain notifies all listeners at once if there is no other node', () => {
   const world = new World()
   const tunnels = world.addMany(10)
   void world.stop(drainOptions({ hasOthers: false }))
@@ -189,7 +189,7 @@ test('TunnelSet: each drain notice checks whether its own endpoint is served els
   expect(served).toEqual([false, true])
 })
 
-test('TunnelSet: shutdown first asks the listeners that move first, then the others', () => {
+test('TunnelSet: shutdown drains make-before-break listeners before the remaining listeners', () => {
   const world = new World()
   const moving = world.addMany(1_000, { movesFirst: true })
   const others = world.addMany(10)
@@ -203,7 +203,7 @@ test('TunnelSet: shutdown first asks the listeners that move first, then the oth
   expect(moving.every(({ notices }) => notices.length === 1)).toBe(true)
 })
 
-test('TunnelSet: rebalancing asks only listeners that are not already leaving, and counts them', async () => {
+test('TunnelSet: rebalancing asks only non-draining listeners to reconnect, and counts them', async () => {
   const world = new World()
   const tunnels = world.addMany(5)
   world.set.redial({ reason: 'node-has-too-many', count: 2 })
@@ -216,14 +216,14 @@ test('TunnelSet: rebalancing asks only listeners that are not already leaving, a
   expect(await world.metrics.text()).toContain('piko_upstreams_rebalanced_total 4')
 })
 
-test('TunnelSet: asks each listener once if the count exceeds the number of tunnels', () => {
+test('TunnelSet: asks each listener to reconnect only once if the requested count exceeds the number of tunnels', () => {
   const world = new World()
   const tunnels = world.addMany(2)
   world.set.redial({ reason: 'node-has-too-many', count: 5 })
   expect(tunnels.map(({ notices }) => notices.length)).toEqual([1, 1])
 })
 
-test('TunnelSet: a node that requests upstreams first gets listeners that have no tunnel to it', () => {
+test('TunnelSet: when a peer requests upstreams, listeners of endpoints that the peer does not serve are asked to reconnect first', () => {
   const world = new World()
   const tunnels = [
     world.add({ routeKey: SHOP }),
@@ -252,7 +252,7 @@ test('TunnelSet: listeners with a single tunnel are asked to reconnect once when
   expect(sole.notices.length).toBe(1)
 })
 
-test('TunnelSet: every single-tunnel listener is asked even if two nodes join at once', () => {
+test('TunnelSet: every single-tunnel listener is asked to reconnect, even if two nodes join at once', () => {
   const world = new World()
   const soles = [world.add({}, true), world.add({}, true), world.add({}, true)]
   world.set.redial({ reason: 'peer-joined' })
@@ -300,7 +300,7 @@ test('TunnelSet: a listener with an expiring token may open its next tunnel on t
   expect(world.set.isRenewing(LISTENER)).toBe(false)
 })
 
-test('TunnelSet: end closes every tunnel and cancels pending drain notices', () => {
+test('TunnelSet: end() closes every tunnel and cancels pending drain notices', () => {
   const world = new World()
   const tunnels = world.addMany(100)
   world.add({}, true)
@@ -314,7 +314,7 @@ test('TunnelSet: end closes every tunnel and cancels pending drain notices', () 
   expect(vi.getTimerCount()).toBe(0)
 })
 
-test('TunnelSet: a node drain asks listeners one at a time, and stay cancels the rest', () => {
+test('TunnelSet: a node drain notifies listeners one at a time, and cancelling the drain stops the remaining notices', () => {
   const world = new World()
   const tunnels = world.addMany(100)
   world.set.redial({ reason: 'node-drains' })
@@ -326,7 +326,7 @@ test('TunnelSet: a node drain asks listeners one at a time, and stay cancels the
   expect(noticed(tunnels)).toBe(asked)
 })
 
-test('TunnelSet: notifies the other workers of listeners that may move to them', () => {
+test('TunnelSet: notifies the other workers of listeners that may reconnect to them', () => {
   const world = new World()
   const asked = vi.fn<(listeners: unknown) => void>()
   world.set.watchRedials(asked)

@@ -5,31 +5,35 @@ import { ExpectedListeners, type ListenerRef } from './expected-listeners.ts'
 import type { Tunnel } from './tunnel.ts'
 
 /**
- * A listener's second tunnel within this time was dialled concurrently with the first. A later one
- * means that the listener lost its first tunnel and noticed before this node did.
+ * A listener's second tunnel within this time is treated as a duplicate from a concurrent
+ * handshake. A later one means that the listener lost its first tunnel and noticed before this node
+ * did.
  */
 const JUST_OPENED_MS = 2_000
 
-/** The interval between asking two listeners to leave, which gives 200 per second. */
+/** The interval between reconnect requests to listeners while draining: 200 per second. */
 const DRAIN_INTERVAL_MS = 5
 
 /**
- * All listeners are asked within this time, however many there are, because containers are killed
- * soon after the stop signal.
+ * The maximum time to ask all make-before-break listeners to reconnect, however many there are. It
+ * is short because containers are killed soon after the stop signal.
  */
 const MOVE_WITHIN_MS = 2_000
 
 /**
- * This long before its shutdown deadline, a draining node stops sending requests to its listeners.
+ * How long before the shutdown deadline the node stops routing requests to tunnels whose endpoint
+ * is served by another node.
  */
 const LAST_CALL_MS = 5_000
 /**
- * This long before the deadline, tunnels are closed even with requests in flight, so that their
- * listeners dial another node.
+ * How long before the shutdown deadline tunnels are force-closed, even with requests in flight, so
+ * that their listeners reconnect to another node.
  */
 const FORCE_CLOSE_MS = 1_000
 
-/** The drain parameters for listeners that are moved while the node keeps running. */
+/**
+ * The options for draining a tunnel while the node keeps running. The tunnel is never force-closed.
+ */
 const REBALANCE_NOTICE = {
   hasOthers: true,
   isServedElsewhere: () => false,
@@ -38,7 +42,7 @@ const REBALANCE_NOTICE = {
 } as const
 
 export interface DrainOptions {
-  /** Whether there is another node to move to. */
+  /** Whether there is another node that listeners can reconnect to. */
   readonly hasOthers: boolean
   /** Whether another node has an upstream for the endpoint. */
   readonly isServedElsewhere: (routeKey: RouteKey) => boolean
@@ -59,35 +63,58 @@ export type Rebalancing =
   /** The worker has too many upstreams. The node's other workers may also take them. */
   | { readonly reason: 'worker-has-too-many'; readonly count: number }
   /**
-   * Another node requests upstreams (UpstreamDemand). `there` lists the endpoints that it already
-   * serves.
+   * A peer has requested more upstreams (see UpstreamDemand). `there` lists the endpoints that the
+   * peer already serves.
    */
   | { readonly reason: 'peer-seeks'; readonly count: number; readonly there: readonly RouteKey[] }
 
-/** A redial reason that applies to the whole node, and is therefore forwarded to its workers. */
+/**
+ * A reconnect request that applies to the whole node, and is therefore forwarded to its workers.
+ */
 export type NodeRedial =
   | Rebalancing
-  /** An operator is draining the node. All listeners are asked to leave, until `stay` is called. */
+  /**
+   * An operator is draining the node. All listeners are asked to reconnect to other nodes, unless
+   * `stopDraining` is called first.
+   */
   | { readonly reason: 'node-drains' }
 
-/** Why listeners are asked to reconnect. The reason determines which ones, and how quickly. */
+/**
+ * Why listeners are asked to reconnect. The reason determines which listeners are asked, and how
+ * quickly.
+ */
 export type RedialReason =
   | NodeRedial
-  /** Another node became reachable, so listeners that lacked a second node should look for it. */
+  /**
+   * Another node has become reachable. Listeners that want a tunnel to a second node reconnect in
+   * order to find it.
+   */
   | { readonly reason: 'peer-joined' }
   /** The listener must reconnect with a fresh token, to this node or another. */
   | { readonly reason: 'token-expires'; readonly tunnel: Tunnel }
   | { readonly reason: 'operator-asks'; readonly tunnel: Tunnel }
-  /** The node has a notice for the listener, which can only be delivered in a handshake. */
+  /**
+   * The node has a warning for the listener. Warnings can only be delivered in a handshake, so the
+   * listener must reconnect.
+   */
   | { readonly reason: 'has-notice'; readonly tunnel: Tunnel }
-  /** The tunnel was silent, and the node has no slot to readmit it. */
+  /**
+   * An unresponsive tunnel has recovered, but the node is draining or has reached a tunnel limit in
+   * the meantime.
+   */
   | { readonly reason: 'lost-its-place'; readonly tunnel: Tunnel }
-  /** Shutdown is near. Listeners that move first do so now, and keep serving in the meantime. */
+  /**
+   * The node is about to shut down. Make-before-break listeners reconnect to other nodes now, and
+   * keep serving in the meantime.
+   */
   | ({ readonly reason: 'stops-soon' } & DrainOptions)
-  /** The node is stopping. All remaining listeners are asked to leave. */
+  /** The node is shutting down. All remaining listeners are asked to reconnect to other nodes. */
   | ({ readonly reason: 'stops' } & DrainOptions)
 
-/** Tracks a node's tunnels and moves their listeners to other nodes. */
+/**
+ * Tracks a node's tunnels, and asks their listeners to reconnect when the node drains or
+ * rebalances.
+ */
 export class TunnelSet {
   private readonly tunnels = new Set<Tunnel>()
   /** The tunnels of each listener that announces an id. */
@@ -96,7 +123,7 @@ export class TunnelSet {
   private readonly soleTunnels = new Set<Tunnel>()
   /** Tunnels whose listeners were asked to reconnect with a fresh token. */
   private readonly renewing = new Set<Tunnel>()
-  /** Tunnels that were asked to leave for `stops-soon`. */
+  /** Tunnels that were already drained in the first shutdown phase (`stops-soon`). */
   private readonly moved = new Set<Tunnel>()
   /** Listeners that this node's other workers have asked to reconnect. */
   readonly expected = new ExpectedListeners()
@@ -110,7 +137,7 @@ export class TunnelSet {
   constructor(metrics: Metrics) {
     this.rebalancedCounter = metrics.counter(
       'piko_upstreams_rebalanced_total',
-      'Upstreams that were asked to move to a less loaded node.',
+      'Upstreams that were asked to reconnect to a less loaded node.',
     )
     metrics.gauge(
       'piko_upstreams_open_streams',
@@ -124,7 +151,10 @@ export class TunnelSet {
     )
   }
 
-  /** `isSoleTunnel` means that the listener would open more tunnels if there were more nodes. */
+  /**
+   * Adds a tunnel. If `wantsMoreNodes` is true, its listener is asked to reconnect when another
+   * node joins.
+   */
   add(tunnel: Tunnel, isSoleTunnel: boolean): void {
     this.tunnels.add(tunnel)
     const { listenerId } = tunnel.agent
@@ -164,8 +194,8 @@ export class TunnelSet {
         this.cancelNodeDrain = this.shedOneByOne(this.staying)
         return
       case 'peer-joined':
-        // Tunnels stay in the set until they close, because another node may join before all have
-        // been asked.
+        // Restart the reconnect requests from the beginning. Tunnels stay in the set until they
+        // close, so any that were not reached the previous time are included.
         this.stopRedials()
         this.stopRedials = this.shedOneByOne([...this.soleTunnels])
         return
@@ -191,7 +221,10 @@ export class TunnelSet {
     }
   }
 
-  /** Cancels `node-drains` for the listeners that have not been asked yet. */
+  /**
+   * Cancels an operator's drain. Listeners that have not been asked to reconnect yet stay
+   * connected.
+   */
   stay(): void {
     this.cancelNodeDrain()
   }
@@ -216,14 +249,12 @@ export class TunnelSet {
     return false
   }
 
-  /** Whether the listener has just opened a tunnel that it has not been asked to leave. */
+  /** Whether the listener has an active tunnel that was opened within JUST_OPENED_MS. */
   hasJustOpened(listener: ListenerRef): boolean {
     return this.hasStaying(listener, performance.now() - JUST_OPENED_MS)
   }
 
-  /**
-   * Whether the listener has a tunnel, opened after `sinceMs`, that it has not been asked to leave.
-   */
+  /** Whether the listener has an active (not draining) tunnel that was opened after `sinceMs`. */
   hasStaying({ routeKey, listenerId }: ListenerRef, sinceMs = Number.NEGATIVE_INFINITY): boolean {
     for (const tunnel of this.byListener.get(listenerId) ?? []) {
       const isStaying = tunnel.isStaying && !this.renewing.has(tunnel)
@@ -247,7 +278,7 @@ export class TunnelSet {
     return count
   }
 
-  /** The number of upstreams that have not been asked to move. */
+  /** The number of active tunnels, excluding those that are draining or unresponsive. */
   get stayingCount(): number {
     let count = 0
     for (const tunnel of this.tunnels) if (tunnel.isStaying) count += 1
@@ -281,8 +312,8 @@ export class TunnelSet {
   }
 
   /**
-   * Asks each listener to leave, staggered so that the other nodes do not get them all at once. The
-   * last one is asked within `spreadMaxMs`.
+   * Drains the tunnels for shutdown. The drains are staggered over at most `spreadMaxMs`, to avoid
+   * a thundering herd on the other nodes.
    */
   private sendAway(
     tunnels: readonly Tunnel[],
@@ -312,8 +343,8 @@ export class TunnelSet {
 }
 
 /**
- * Randomly picks listeners that move first. Those whose endpoints are in `peerEndpoints` come last,
- * since they may already have a tunnel to that node.
+ * Randomly picks up to `count` make-before-break tunnels to hand over to a peer. Endpoints in
+ * `peerEndpoints` are picked last, since their listeners may already have a tunnel to that peer.
  */
 function pickAbsentFirst(
   tunnels: Tunnel[],
@@ -344,9 +375,8 @@ interface StaggerOptions<Item> {
 }
 
 /**
- * Visits each item once, spread evenly over `withinMs` with jitter, so that listeners do not all
- * dial at once. If `withinMs` is 0, all are visited immediately. Returns a function that cancels
- * the remaining visits.
+ * Calls `visit` once for each item, spread evenly over `withinMs` with jitter. If `withinMs` is 0,
+ * all calls are made immediately. Returns a function that cancels the remaining calls.
  */
 function stagger<Item>(
   items: readonly Item[],

@@ -64,7 +64,8 @@ export class TunnelToken {
 
   /** Handles a renewal stream that the listener has opened. */
   accepted(stream: Stream): void {
-    // Enforce only half of the required pause, since timers may fire early.
+    // Listeners must wait RENEWAL_PAUSE_MS between renewals. Enforce only half of that, since their
+    // timers may fire early.
     const isEarly = performance.now() - this.answeredMs < RENEWAL_PAUSE_MS / 2
     if (this.state !== 'ready' || isEarly) {
       stream.reset()
@@ -78,7 +79,7 @@ export class TunnelToken {
     stream.attach(new ShortMessage(stream, RENEWAL_BYTES_MAX, (text) => this.read(stream, text)))
   }
 
-  /** Call when the tunnel has closed. */
+  /** Stops the token's timers. Call when the tunnel has closed. */
   stop(): void {
     this.state = 'over'
     this.isExpiryDue = false
@@ -136,8 +137,8 @@ export class TunnelToken {
   }
 
   /**
-   * Stops accepting renewals. `expiring` is not reported before it is due, because a listener that
-   * is asked to reconnect stops counting against its quota.
+   * Stops accepting renewals. The `expiring` callback is still not called early, because it
+   * releases the tunnel's tenant quota.
    */
   private endRenewals(): void {
     this.state = 'over'

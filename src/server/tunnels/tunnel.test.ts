@@ -112,7 +112,7 @@ test('Tunnel: reports a request that the listener could not deliver to its servi
   expect([pair.events, pair.ends]).toEqual([['service unreachable'], ['declined']])
 })
 
-test('Tunnel: supports connection confirmation if its agent announced it', () => {
+test('Tunnel: supports TCP connect confirmation if its agent announced that feature', () => {
   const agent: AgentAnnouncement = { ...UNANNOUNCED, features: new Set(['confirms-connections']) }
   expect([new TunnelPair().tunnel.confirms, new TunnelPair({ agent }).tunnel.confirms]).toEqual([
     false,
@@ -132,7 +132,7 @@ test('Tunnel: notifies watchers when it closes, unless they have unsubscribed', 
   expect(events.at(-1)).toMatch(/^closed: /)
 })
 
-test('Tunnel: a listener that moves first gets requests until it has moved', () => {
+test('Tunnel: a make-before-break listener keeps getting requests until it has reconnected elsewhere', () => {
   const pair = new TunnelPair({ movesFirst: true })
   pair.drain()
   expect([pair.listener.events, pair.events]).toEqual([['asked to leave'], []])
@@ -148,7 +148,7 @@ test('Tunnel: a listener that moves first gets requests until it has moved', () 
   expect(pair.ends).toEqual(['end'])
 })
 
-test('Tunnel: closes at the first idle moment if the listener has not moved within 15 s', () => {
+test('Tunnel: a draining tunnel closes as soon as it is idle if its listener has not reconnected within 15 s', () => {
   const pair = new TunnelPair({ movesFirst: true })
   const request = pair.request()
   pair.drain()
@@ -162,7 +162,7 @@ test('Tunnel: closes at the first idle moment if the listener has not moved with
   expect(pair.events).toEqual(['closed: closed'])
 })
 
-test('Tunnel: is not force-closed during a drain if its listener moves first', () => {
+test('Tunnel: is not force-closed during a drain if its listener supports make-before-break', () => {
   const pair = new TunnelPair({ movesFirst: true })
   pair.request()
   pair.drain({ lastCallMs: 3_000, endMs: 5_000 })
@@ -205,7 +205,7 @@ test('Tunnel: a busy draining tunnel gets no more requests once another node ser
   expect(pair.events).toEqual(['leaving', 'closed: closed'])
 })
 
-test('Tunnel: checks again after lastCallMs whether another node serves the endpoint', () => {
+test('Tunnel: a draining tunnel rechecks after lastCallMs whether another node serves its endpoint', () => {
   let isServedElsewhere = false
   const pair = new TunnelPair()
   pair.request()
@@ -219,7 +219,7 @@ test('Tunnel: checks again after lastCallMs whether another node serves the endp
   expect(pair.events).toEqual(['leaving'])
 })
 
-test('Tunnel: force-closes a never-idle tunnel shortly before the node stops', () => {
+test('Tunnel: force-closes a continuously busy tunnel shortly before the node stops', () => {
   const pair = new TunnelPair()
   pair.request()
   pair.request()
@@ -231,7 +231,7 @@ test('Tunnel: force-closes a never-idle tunnel shortly before the node stops', (
   expect(pair.ends).toEqual(['session-lost', 'session-lost'])
 })
 
-test('Tunnel: is never force-closed when it is only being rebalanced', () => {
+test('Tunnel: is never force-closed for rebalancing', () => {
   const pair = new TunnelPair()
   pair.request()
   pair.drain({ lastCallMs: 60_000, endMs: Number.POSITIVE_INFINITY })
@@ -239,7 +239,7 @@ test('Tunnel: is never force-closed when it is only being rebalanced', () => {
   expect(pair.events).toEqual([])
 })
 
-test('Tunnel: without another node, stops accepting requests and closes after the last one', () => {
+test('Tunnel: when draining with no other node available, stops accepting requests and closes after the last request', () => {
   const pair = new TunnelPair({ movesFirst: true })
   const request = pair.request()
   pair.drain({ hasOthers: false })
@@ -261,7 +261,7 @@ test('Tunnel: a second drain replaces the deadlines of the first', () => {
   expect(pair.events).toEqual(['cut with 1', 'closed: closed'])
 })
 
-test('Tunnel: asks a listener that moves first to open a new tunnel when its token is expiring', () => {
+test('Tunnel: asks a make-before-break listener to open a new tunnel when its token is about to expire', () => {
   const [own, foreign] = [new TunnelPair({ movesFirst: true }), new TunnelPair()]
   for (const { tunnel } of [own, foreign]) tunnel.renew()
   settle()

@@ -16,38 +16,42 @@ import type { LocalUpstream, StreamKind } from '../upstreams/upstream.ts'
 import type { TunnelSessionConfig } from './tunnel-session-config.ts'
 
 /**
- * How long a listener may take to open a tunnel to another node. Generous, because many may move at
- * once.
+ * How long a draining listener has to open a tunnel to another node. It is generous because many
+ * listeners may reconnect at once.
  */
 const MOVE_TIMEOUT_MS = 15_000
 
 const ID_BYTES = 8
 
-/** The same length as the ids that listeners announce. */
+/** The length of a generated listener id. It matches the ids that listeners announce. */
 const LISTENER_ID_BYTES = 16
 
 export interface TunnelHandler {
-  /** Called at most once, when the tunnel stops being an upstream. In-flight requests continue. */
+  /**
+   * Called at most once, when the tunnel stops accepting new requests. In-flight requests continue.
+   */
   leaving(): void
   /**
-   * Called when the listener stops responding. The tunnel accepts no new requests, and in-flight
-   * ones wait.
+   * Called when the listener becomes unresponsive. The tunnel accepts no new requests, and
+   * in-flight requests wait.
    */
   silent(): void
   /**
-   * Called when the listener responds again. The tunnel can accept requests again unless it
-   * `hasLeft`.
+   * Called when an unresponsive listener recovers. The tunnel accepts requests again, unless it has
+   * been deregistered in the meantime.
    */
   resumed(): void
-  /** Called when this side aborts a request. */
+  /**
+   * Called when the node aborts a stream on this tunnel, for example because a limit was exceeded.
+   */
   gaveUp(error: YamuxError): void
   /** Called when the tunnel reaches its stream limit. */
   full(): void
   /** Called when the listener could not deliver a request or connection to its service. */
   serviceUnreachable(): void
   /**
-   * Called when the tunnel is closed with streams still in flight, to make the listener dial
-   * another node.
+   * Called when a draining tunnel is force-closed with streams still in flight, so that its
+   * listener reconnects to another node.
    */
   cut(streamCount: number): void
   /** Called when the listener opens a stream, which requires `acceptsStreams`. */
@@ -56,17 +60,20 @@ export interface TunnelHandler {
   closed(error: YamuxError): void
 }
 
-/** The parameters for moving a listener to another node. */
+/** The parameters for draining one tunnel. */
 export interface DrainNotice {
-  /** Whether there is another node to move to. */
+  /** Whether there is another node that the listener can reconnect to. */
   readonly hasOthers: boolean
   /** Whether another node now has an upstream for the same endpoint. */
   readonly isServedElsewhere: () => boolean
-  /** After this delay, the tunnel gets no more requests if another node can serve the endpoint. */
+  /**
+   * The delay after which the tunnel stops getting new requests, provided that another node serves
+   * the endpoint.
+   */
   readonly lastCallMs: number
   /**
-   * After this delay, the tunnel is closed even with requests in flight, so that the listener dials
-   * another node.
+   * The delay after which the tunnel is force-closed, even with requests in flight, so that the
+   * listener reconnects to another node.
    */
   readonly endMs: number
 }
@@ -78,11 +85,14 @@ export interface TunnelOptions {
   readonly agent: AgentAnnouncement
   /** Counts the requests forwarded to the listener. */
   readonly requests: Counter
-  /** Whether the listener, when asked to leave, opens its next tunnel before closing this one. */
+  /**
+   * Whether the listener supports make-before-break: it opens a new tunnel before closing this one.
+   */
   readonly movesFirst: boolean
   readonly config: TunnelSessionConfig
   /**
-   * How long to keep streams open while the tunnel is silent, if the listener supports that too.
+   * How long to keep streams open while the listener is unresponsive. Applies only if the listener
+   * supports surviving outages.
    */
   readonly outageTimeoutMs: number
   /** Whether the listener may open streams, as it does to renew its token. */
@@ -100,7 +110,7 @@ export interface TunnelOptions {
 /** A tunnel's statistics so far. Timestamps are Unix times in ms. */
 export interface TunnelStats {
   readonly connectedAtMs: number
-  /** Undefined before the first request. */
+  /** When the last request was sent. Undefined before the first request. */
   readonly lastRequestAtMs: number | undefined
   /** Requests and connections forwarded to the listener. */
   readonly requests: number
@@ -109,7 +119,7 @@ export interface TunnelStats {
   /** Bytes received from and sent to the listener. */
   readonly receivedBytes: number
   readonly sentBytes: number
-  /** Undefined before the first measurement. */
+  /** The smoothed round-trip time. Undefined before the first measurement. */
   readonly rttMs: number | undefined
 }
 
@@ -120,9 +130,11 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   readonly agent: AgentAnnouncement
   readonly listenerId: string
   readonly openedMs = performance.now()
-  /** Unique across the cluster. */
+  /** The tunnel id, unique across the cluster. */
   readonly id = randomBytes(ID_BYTES).toString('hex')
-  /** This and `grant` describe the current token, and change on renewal. */
+  /**
+   * When the current token expires (Unix time in ms). Updated on renewal, together with `grant`.
+   */
   tokenExpiresAtMs: number
   /** Empty if there is no tenant. */
   readonly tenantId: string
@@ -131,16 +143,20 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   private readonly conn: MuxConnection
   private readonly handler: TunnelHandler
   private readonly requests: Counter
-  /** Whether the listener, when asked to leave, opens its next tunnel before closing this one. */
+  /**
+   * Whether the listener supports make-before-break: it opens a new tunnel before closing this one.
+   */
   readonly movesFirst: boolean
   private wasAskedToLeave = false
-  /** True once the tunnel is no longer an upstream and is only finishing its requests. */
+  /**
+   * True once the tunnel has been removed from routing and is only finishing in-flight requests.
+   */
   hasLeft = false
   private cancelTimers: (() => void) | undefined
   private readonly goneWatchers = new Set<() => void>()
   private requestCount = 0
   private declinedCount = 0
-  /** A `performance.now()` timestamp. */
+  /** When the last request was sent, as a `performance.now()` timestamp. */
   private lastRequestMs: number | undefined
 
   constructor(transport: Transport, handler: TunnelHandler, options: TunnelOptions) {
@@ -190,7 +206,10 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     return this.agent.features.has('dials-targets')
   }
 
-  /** Only this project's listeners move first, and all of them support half-close. */
+  /**
+   * Whether the listener supports half-close. Every listener that supports make-before-break does,
+   * so there is no separate feature flag.
+   */
   get halfCloses(): boolean {
     return this.movesFirst
   }
@@ -234,12 +253,12 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     return () => this.goneWatchers.delete(onGone)
   }
 
-  /** Whether the listener was asked to move to another node. */
+  /** Whether the listener was asked to reconnect to another node. */
   get isLeaving(): boolean {
     return this.wasAskedToLeave
   }
 
-  /** Whether the listener has stopped responding while its streams are kept open. */
+  /** Whether the listener is unresponsive. Its streams are kept open in case it recovers. */
   get isSilent(): boolean {
     return this.conn.session.isSilent
   }
@@ -249,20 +268,21 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     return this.conn.session.lastReceivedMs
   }
 
-  /** Whether the tunnel is an active upstream that has not been asked to move. */
+  /** Whether the tunnel is in normal service: not draining, deregistered or unresponsive. */
   get isStaying(): boolean {
     return !this.wasAskedToLeave && !this.hasLeft && !this.isSilent
   }
 
   /**
-   * Moves the listener to another node, and closes the tunnel once its requests have finished.
+   * Drains the tunnel: makes the listener reconnect to another node, and closes the tunnel once its
+   * requests have finished.
    *
-   * This project's listeners open their next tunnel first, and keep serving on this one in the
-   * meantime. Other listeners redial only when a tunnel closes, so it is closed at a moment when it
-   * is idle. Until the listener has another tunnel, it still gets the requests that no other
-   * upstream can serve. If it never becomes idle, the tunnel is closed shortly before the node
-   * stops, with requests in flight. A silent listener cannot be asked to move, so its tunnel closes
-   * immediately.
+   * - A make-before-break listener gets a GoAway. It opens a new tunnel and keeps serving on this
+   *   one in the meantime.
+   * - Any other listener reconnects only when its tunnel closes, so the tunnel is closed as soon as
+   *   it is idle. Until then, it still gets the requests that no other upstream can serve. If it
+   *   never becomes idle, it is force-closed shortly before the node stops.
+   * - An unresponsive listener cannot be notified, so its tunnel is closed immediately.
    */
   drain({ hasOthers, isServedElsewhere, lastCallMs, endMs }: DrainNotice): void {
     if (this.isSilent) return this.end()
@@ -274,7 +294,8 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
         if (isServedElsewhere()) this.leaveAndEndWhenIdle()
       }, lastCallMs),
       ...(this.movesFirst ? [setTimeout(() => this.endAtNextIdle(), MOVE_TIMEOUT_MS)] : []),
-      // A listener that moves first has either moved by then or is unable to.
+      // Make-before-break listeners are never force-closed: by the deadline, they have either
+      // reconnected or are unable to.
       ...(this.movesFirst || endMs === Number.POSITIVE_INFINITY
         ? []
         : [setTimeout(() => this.endUnlessLeft(), endMs)]),
@@ -288,9 +309,9 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   }
 
   /**
-   * Asks the listener to reconnect because its token expires soon. One that moves first opens a
-   * tunnel with a fresh token, and keeps serving on this one until then. Others find out when the
-   * tunnel closes.
+   * Asks the listener to reconnect because its token expires soon. A make-before-break listener
+   * opens a tunnel with a fresh token, and keeps serving on this one until then. Other listeners
+   * reconnect only when this tunnel closes.
    */
   renew(): void {
     if (this.movesFirst) this.conn.goAway()
@@ -307,14 +328,17 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
   }
 
   /**
-   * Closes the tunnel with GoAway code 2, the only close signal after which every listener,
-   * including those of the Go Piko, redials immediately.
+   * Closes the tunnel with GoAway code 2. This is the only close signal that makes all listeners,
+   * including those of the Go Piko, reconnect immediately.
    */
   end(): void {
     this.conn.close(GoAwayCode.internalError, new YamuxError('closed', 'the node is leaving'))
   }
 
-  /** Closes the tunnel if it is silent, or as soon as it becomes silent. */
+  /**
+   * Closes the tunnel as soon as the listener is unresponsive, instead of waiting for it to
+   * recover.
+   */
   endAtSilence(): void {
     this.conn.session.endAtSilence()
   }
@@ -333,12 +357,14 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
 
   serviceUnreachable(): void {
     this.declinedCount += 1
-    // A target that is down says nothing about the rest of its network.
+    // For a network endpoint, one unreachable target is not a service failure: other targets may
+    // still be reachable.
     if (!this.dialsTargets) this.handler.serviceUnreachable()
   }
 
   /**
-   * The listener has another tunnel or is shutting down. In-flight requests are allowed to finish.
+   * Called when the listener sends GoAway, because it has another tunnel or is shutting down.
+   * In-flight requests are allowed to finish.
    */
   peerGoAway(): void {
     this.leaveAndEndWhenIdle()
@@ -359,7 +385,10 @@ export class Tunnel implements LocalUpstream, MuxConnectionHandler {
     this.conn.whenIdle(() => this.end())
   }
 
-  /** A tunnel that already accepts no requests is left open, so that those in flight can finish. */
+  /**
+   * Force-closes the tunnel if it is still accepting requests. Otherwise it stays open, so that its
+   * in-flight requests can finish.
+   */
   private endUnlessLeft(): void {
     if (this.hasLeft) return
     this.handler.cut(this.streamCount)

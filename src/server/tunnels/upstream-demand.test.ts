@@ -3,7 +3,7 @@ import { UpstreamDemand } from './upstream-demand.ts'
 
 const NEVER = Number.NEGATIVE_INFINITY
 
-test('UpstreamDemand: stays active while a listener is stuck and upstreams keep arriving', () => {
+test('UpstreamDemand: keeps requesting upstreams while a listener cannot reach another node and upstreams keep arriving', () => {
   const listeners = { hasStuckListener: false, movedHereMs: NEVER }
   const search = new UpstreamDemand(listeners)
   expect(search.isActive(0, () => true)).toBe(false)
@@ -15,7 +15,7 @@ test('UpstreamDemand: stays active while a listener is stuck and upstreams keep 
   expect(search.isActive(12_000, () => true)).toBe(false)
 })
 
-test('UpstreamDemand: backs off for ten minutes if no upstream arrives', () => {
+test('UpstreamDemand: stops requesting upstreams for ten minutes if no upstream arrives', () => {
   const search = new UpstreamDemand({ hasStuckListener: true, movedHereMs: NEVER })
   expect([0, 6_000, 6_001, 600_000].map((nowMs) => search.isActive(nowMs, () => true))).toEqual([
     true,
@@ -26,7 +26,7 @@ test('UpstreamDemand: backs off for ten minutes if no upstream arrives', () => {
   expect(search.isActive(606_001, () => true)).toBe(true)
 })
 
-test('UpstreamDemand: does not back off for a period in which no peer could help', () => {
+test('UpstreamDemand: time during which no peer could hand over upstreams does not trigger the backoff', () => {
   const search = new UpstreamDemand({ hasStuckListener: true, movedHereMs: NEVER })
   expect([0, 5_000, 10_000].map((nowMs) => search.isActive(nowMs, () => false))).toEqual([
     false,

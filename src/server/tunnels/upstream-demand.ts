@@ -1,32 +1,42 @@
-/** Enough time for peers to learn of the request and for their first upstreams to move. */
+/**
+ * How long to wait for listeners to arrive after requesting upstreams from peers. It covers gossip
+ * propagation and the first reconnects.
+ */
 const PROGRESS_TIMEOUT_MS = 6_000
 
 /**
- * The cooldown after a request that did not help, so that other nodes' upstreams are not moved
- * needlessly.
+ * How long to wait before requesting upstreams again after a request had no effect. This avoids
+ * needless reconnects on other nodes.
  */
 const COOLDOWN_MS = 600_000
 
-/** What a node has observed about the listeners that dialled it. */
+/** What a node has observed in recent tunnel handshakes. */
 export interface DialledListeners {
-  /** Whether a listener that needs another node keeps being routed to this one. */
+  /**
+   * Whether the load balancer keeps routing a listener to this node although it needs a tunnel to
+   * another.
+   */
   readonly hasStuckListener: boolean
-  /** The last time that a listener arrived after another node asked it to move. */
+  /** When a listener last connected here after another node asked it to reconnect. */
   readonly movedHereMs: number
 }
 
 /**
  * Decides when a node requests upstreams from its peers.
  *
- * A least-connections load balancer sends every dial to the node with the fewest connections. A
- * listener with a tunnel there cannot reach a second node until that node has caught up with the
- * others. If no load balancer chooses the node, no upstreams arrive and the request is withdrawn.
+ * A least-connections load balancer sends every new tunnel to the node with the fewest connections.
+ * A listener that already has a tunnel there cannot reach a second node until the connection counts
+ * have evened out. If the load balancer does not pick this node, no upstreams arrive and the
+ * request is withdrawn.
  *
- * This is the second of two mechanisms, and both are needed. First, the listener holds extra
- * tunnels here (`x-piko-holds`). That closes a small gap immediately without disturbing other
- * listeners: after restarts, `soak:spread` takes up to four times as long without it. But a
- * listener holds at most twelve, and a node that joins late is further behind. Only moving
- * upstreams from other nodes closes that gap (test/fault-injection/cluster-spread.test.ts).
+ * Two mechanisms even out the counts, and both are needed:
+ *
+ * 1. The listener keeps extra tunnels open to this node (`x-piko-holds`). That closes a small gap
+ *    immediately without disturbing other listeners. Without it, `soak:spread` takes up to four
+ *    times as long after restarts.
+ * 2. Peers hand over upstreams at this node's request. A listener opens at most twelve extra
+ *    tunnels, which is not enough for a node that joins late
+ *    (test/fault-injection/cluster-spread.test.ts).
  */
 export class UpstreamDemand {
   private readonly listeners: DialledListeners

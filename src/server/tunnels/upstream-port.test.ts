@@ -265,7 +265,7 @@ test('UpstreamPort: a rejection includes the node id', async () => {
   expect(text).toContain('{"error":"not found"}')
 })
 
-test('UpstreamPort: a request without an upgrade gets a 426 that explains the port', async () => {
+test('UpstreamPort: a request without an upgrade gets a 426 that explains what the port is for', async () => {
   const world = await World.open()
   const plain = await world.response('GET /piko/v1/upstream/shop HTTP/1.1\r\nHost: n\r\n\r\n')
   expect(plain).toMatch(/^HTTP\/1\.1 426 /)
@@ -303,7 +303,7 @@ test('UpstreamPort: opens no tunnel for a dial that was abandoned before the nod
   expect(world.logger.messages).toEqual(['upstream connected'])
 })
 
-test('UpstreamPort: an overloaded node sheds additional tunnels, but not first tunnels or moves', async () => {
+test("UpstreamPort: an overloaded node rejects a listener's additional tunnels, but not its first tunnel or a requested reconnect", async () => {
   const world = await World.open()
   vi.spyOn(world.shedding, 'isShedding').mockReturnValue(true)
   const counted = vi.spyOn(world.shedding, 'recordFirstDial')

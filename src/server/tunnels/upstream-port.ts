@@ -74,7 +74,7 @@ export interface UpstreamPortOptions {
   readonly publicUrls: PublicUrls
   /** Returns a listener's host names that have no certificate. */
   readonly uncertified: (listener: CertifiedListener) => readonly UncertifiedHost[]
-  /** The host at which listeners dial the proxy port. */
+  /** The host at which listeners register on the proxy port. */
   readonly agentHost?: () => string | undefined
   /** Whether TLS passthrough is enabled on this node. */
   readonly isPassthroughEnabled: boolean
@@ -86,19 +86,24 @@ export interface UpstreamPortOptions {
   readonly limits: UpstreamLimits
   readonly guard: PortGuard
   readonly exceeded: ExceededLimits
-  /** Shared with the relay sessions, which also buffer responses. */
+  /**
+   * The node's buffer budget. It is shared with the relay sessions, which also buffer responses.
+   */
   readonly budget: ReceiveBudget
   /** The maximum receive window for one tunnel stream. */
   readonly windowBytesMax: number
   /** How long a tunnel keeps its streams while its listener is unresponsive. */
   readonly outageTimeoutMs: number
-  /** Defaults to shedding based on this process's event-loop utilization. */
+  /** The load shedder for handshakes. By default it uses this process's event-loop utilization. */
   readonly shedding?: DialShedding
 }
 
 /** Serves agents that enroll or request their next token (protocol/enrollment.ts). */
 export interface EnrollmentRoute {
-  /** `address` is the client IP as reported by trusted proxies. The promise never rejects. */
+  /**
+   * Serves an enrollment request. `address` is the client IP as reported by trusted proxies. The
+   * promise never rejects.
+   */
   respond(request: LocalRequest, address: string): Promise<LocalReply>
 }
 
@@ -106,16 +111,19 @@ export type DownloadClient = Pick<Client, 'clientIp' | 'isSecure'>
 
 /** Serves downloads of the Piko program and its install script. */
 export interface DownloadRoute {
-  /** The promise never rejects. */
+  /** Serves a download request. The promise never rejects. */
   respond(request: LocalRequest, client: DownloadClient): Promise<Reply>
 }
 
 const PASSTHROUGH_OFF_WARNING =
-  'this node does not pass TLS connections through: proxy.tls.passthrough is off'
+  'TLS passthrough is disabled on this node (proxy.tls.passthrough is off)'
 
 const NEEDS_WEBSOCKET: UpstreamError = { status: 426, error: 'listeners connect with a WebSocket' }
 
-/** Agents retry constantly, so each pair of address and reason is logged only once per interval. */
+/**
+ * The minimum interval between log lines for the same client IP and rejection reason. Rejected
+ * agents retry constantly.
+ */
 const REFUSAL_LOG_INTERVAL_MS = 60_000
 /** The maximum number of address and reason pairs to track. */
 const TRACKED_REFUSALS_MAX = 1_000
@@ -213,8 +221,8 @@ export class UpstreamPort {
   }
 
   /**
-   * Takes over a listener that dialled the proxy port. This port's limits apply from now on, but
-   * the client IP is still resolved with the proxy port's `proxies`.
+   * Takes over a listener's connection from the proxy port. This port's limits apply from now on,
+   * but the client IP is still resolved with the proxy port's trusted proxies.
    */
   takeOver(connection: Http1Connection, request: Http1Request, proxies: TrustedProxies): void {
     const { socket } = request
@@ -230,18 +238,18 @@ export class UpstreamPort {
     void this.serveDownload(new LocalRequest(clientRequest, target, this.bodyTimeoutMs), client)
   }
 
-  /** Starts refusing new listeners with a 503. Existing tunnels stay open. */
+  /** Starts draining: new listeners get a 503. Existing tunnels stay open. */
   leave(): void {
     this.handshake.leave()
   }
 
-  /** Undoes `leave`. */
+  /** Cancels draining: new listeners are accepted again, and no more are asked to reconnect. */
   stay(): void {
     this.tunnels.stay()
     this.handshake.stay()
   }
 
-  /** Moves the listeners to other nodes. Resolves once all tunnels have closed. */
+  /** Asks all listeners to reconnect to other nodes. Resolves once all tunnels have closed. */
   async drain(options: DrainOptions): Promise<void> {
     this.leave()
     this.tunnels.redial({ reason: 'stops', ...options })
@@ -294,8 +302,8 @@ export class UpstreamPort {
   }
 
   /**
-   * Replies and closes the connection. It may have come from the proxy port, where its next request
-   * would belong.
+   * Replies and closes the connection. Keep-alive is not possible, because the connection may have
+   * come from the proxy port and its next request would have to be handled there.
    */
   private replyAndClose(request: LocalRequest, response: LocalReply): void {
     request.replyAndClose({
@@ -312,8 +320,8 @@ export class UpstreamPort {
       this.refuse(request, SHED_ERROR, address)
       return
     }
-    // Wait one event-loop iteration: if the listener abandoned the dial while it was queued, its
-    // FIN is read only after its request.
+    // Wait one event-loop iteration to detect abandoned handshakes. If the listener gave up while
+    // its connection was queued, the FIN is read only after the request.
     afterNextPoll(() => {
       void whenResolved(this.handshake.authorize(request, address), (authorized) => {
         if (socket.destroyed || signal.aborted) return
@@ -334,7 +342,8 @@ export class UpstreamPort {
     const { agent, routeKey, endpointId, hosts, release } = registration
     socket.once('close', release)
     if (request.headers[PROBE_HEADER] === '1') return this.handleProbe(request)
-    // A temporary claim, only to compute the warnings. The tunnel makes its own claims.
+    // Claim the hosts temporarily, only to detect conflicts for the warnings. The tunnel makes its
+    // own claims once it opens.
     const unclaim = this.claimedHosts.open(hosts, routeKey)
     const uncertified = this.uncertified(registration)
     const uncertifiedHosts = uncertified.filter(({ isFinal }) => isFinal).map(({ host }) => host)
@@ -374,7 +383,10 @@ export class UpstreamPort {
     )
   }
 
-  /** Listeners treat a rejection as final only if the response identifies the node. */
+  /**
+   * Rejects a handshake. The response includes the node id, because listeners treat a rejection as
+   * final only if it comes from a Piko node.
+   */
   private refuse(request: LocalRequest, refusal: UpstreamError, address: string): void {
     if (request.isUpgrade) this.logRefusal(request, refusal, address)
     const { status, error } = refusal
@@ -383,7 +395,8 @@ export class UpstreamPort {
   }
 
   /**
-   * Logs a rejection so that the node's operator can help the agent's. The token is never logged.
+   * Logs a rejected handshake, so that the node's operator can diagnose why an agent cannot
+   * connect. The token is never logged.
    */
   private logRefusal(
     { url, headers }: LocalRequest,
@@ -409,7 +422,9 @@ function afterNextPoll(callback: () => void): void {
   setImmediate(() => setImmediate(callback))
 }
 
-/** How long a probe session stays open. Its pings need only one round trip. */
+/**
+ * How long a `piko doctor` probe session stays open. The probe's pings need only one round trip.
+ */
 const PROBE_TIMEOUT_MS = 10_000
 
 /**
@@ -431,7 +446,7 @@ function getTimeoutWarning(agent: AgentAnnouncement, proxyTimeoutMs: number): st
   const { timeoutMs = 0 } = agent
   if (proxyTimeoutMs === 0 || timeoutMs <= proxyTimeoutMs) return undefined
   return (
-    `the listener's timeout of ${formatDuration(timeoutMs)} exceeds the node's proxy.timeout: ` +
-    `requests get a 504 after ${formatDuration(proxyTimeoutMs)}`
+    `the listener's timeout of ${formatDuration(timeoutMs)} exceeds the node's ` +
+      `proxy.timeout, so requests get a 504 after ${formatDuration(proxyTimeoutMs)}`
   )
 }

@@ -11,12 +11,15 @@ import { ShortMessage } from '../../mux/short-message.ts'
 import { NOOP_STREAM_HANDLER } from './connection-pin.ts'
 import type { LocalUpstream } from './upstream.ts'
 
-/** Shorter than the 2 s timeout of the RPC between nodes that waits for this answer. */
+/**
+ * The timeout for the agent's answer. It must be shorter than the 2 s timeout of the node-to-node
+ * RPC that waits for it.
+ */
 const TIMEOUT_MS = ANSWER_TIMEOUT_MS + 800
 
 /**
- * Queries a network's agent. Returns undefined if the agent is too old to support queries, or does
- * not answer in time.
+ * Sends a query to the agent of a network endpoint. Returns undefined if the agent is too old to
+ * support queries, or does not answer in time.
  */
 export async function askNetwork(
   tunnel: LocalUpstream,

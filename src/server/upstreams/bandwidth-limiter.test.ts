@@ -17,7 +17,7 @@ test("BandwidthLimiter: allows a burst of one second's bytes and refills in one 
   expect(rate.isOverdrawn).toBe(true)
 })
 
-test('BandwidthLimiter: isBehind is true while the balance is overdrawn by more than one second', () => {
+test('BandwidthLimiter: isBehind is true while the token bucket is overdrawn by more than one second of bytes', () => {
   const rate = new BandwidthLimiter(1_000)
   rate.spend(3_000)
   expect(rate.isSaturated).toBe(true)
@@ -29,7 +29,7 @@ test('BandwidthLimiter: isBehind is true while the balance is overdrawn by more 
   expect(rate.isSaturated).toBe(false)
 })
 
-test('BandwidthLimiter: waiting streams resume in order as the balance allows', () => {
+test('BandwidthLimiter: throttled streams resume in order as the token bucket refills', () => {
   const rate = new BandwidthLimiter(1_000)
   rate.spend(2_000)
   const wentOn: string[] = []

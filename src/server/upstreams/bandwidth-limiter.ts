@@ -1,9 +1,12 @@
 import { bucketDebtMs, chargeBucket } from '../../std/token-bucket.ts'
 
-/** Node's timers have a resolution of 1 ms, so a shorter wait would only cost CPU. */
+/**
+ * The minimum wait. Node.js timers have a resolution of 1 ms, so a shorter wait would only cost
+ * CPU.
+ */
 const WAIT_MS_MIN = 1
 
-/** The bucket holds one second's worth of bytes. */
+/** The token bucket's burst size: one second's worth of bytes. */
 const BURST_MS = 1_000
 
 /**

@@ -7,7 +7,7 @@ import type { Stream, StreamHandler } from '../../yamux/session.ts'
 export interface PinnableTunnel {
   readonly canOpen: boolean
   open(handler: StreamHandler): Stream | undefined
-  /** Calls `onGone` when the tunnel closes. Returns a function that unsubscribes. */
+  /** Calls `onClosed` when the tunnel closes. Returns a function that unsubscribes. */
   watchGone(onGone: () => void): () => void
 }
 
@@ -21,15 +21,14 @@ const PINS_MAX = 16
 
 /**
  * A client connection that uses connection-based authentication (http/connection-bound.ts). The
- * service identifies the user by its own connection from the agent, which sits behind one
- * particular tunnel. The client's requests are therefore pinned to that tunnel, and the client
- * connection closes when the tunnel does.
+ * service ties the login to its TCP connection from one particular agent. The client's requests are
+ * therefore pinned to that agent's tunnel, and the client connection closes when the tunnel does.
  *
  *     client ═══ node ═══ tunnel ═══ agent ═══ service
  *        └───────── one user, one chain ────────┘
  */
 export class PinnedConnection {
-  /** 128 random bits, hex-encoded. */
+  /** The id that identifies this connection to agents: 128 random bits, hex-encoded. */
   readonly connectionId: string
   /** Closes the client connection. With `immediately`, does so even if a request is in flight. */
   private readonly end: (immediately: boolean) => void
@@ -55,14 +54,15 @@ export class PinnedConnection {
     this.pins.set(routeKey, { pin, unwatch })
   }
 
-  /** Removes the pin after the request that was meant to log in has failed. */
+  /** Removes the endpoint's pin. Called when the login request that created it has failed. */
   unpin(routeKey: RouteKey): void {
     this.pins.get(routeKey)?.unwatch()
     this.pins.delete(routeKey)
   }
 
   /**
-   * Closes the connection because a request cannot reach its tunnel. The client then logs in again.
+   * Closes the client connection because its pinned tunnel is unreachable. The client then
+   * reconnects and logs in again.
    */
   lost(): void {
     this.end(true)
@@ -81,9 +81,15 @@ export class PinnedConnection {
 
 /** One request's pinning state while an upstream is being selected. */
 export class PinnedRequest {
-  /** Undefined if several users may share the connection, in which case it is not pinned. */
+  /**
+   * The pinned client connection. Undefined if several users may share the connection, in which
+   * case it is not pinned.
+   */
   readonly client: PinnedConnection | undefined
-  /** The existing pin, which the request must follow because the connection has logged in there. */
+  /**
+   * The connection's existing pin. The request must go there, because that is where the client
+   * logged in.
+   */
   readonly pin: ConnectionPin | undefined
   private readonly routeKey: RouteKey
   /** The pin to create once the selected upstream has accepted the request. */

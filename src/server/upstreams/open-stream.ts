@@ -4,7 +4,7 @@ import { PacedUpstream } from './paced-upstream.ts'
 import type { BandwidthLimiter } from './bandwidth-limiter.ts'
 import type { Upstream, UpstreamSearch } from './upstream.ts'
 
-/** The maximum number of upstreams to try when they cannot open another stream. */
+/** The maximum number of upstreams to try before giving up on opening a stream. */
 const PICKS_MAX = 8
 
 /** The request or connection that a stream is opened for. */
@@ -17,7 +17,7 @@ interface StreamRequest extends Pick<
   readonly rate?: BandwidthLimiter | undefined
 }
 
-/** `forbidden` explains why no upstream of this endpoint may serve the request. */
+/** An opened stream and its upstream, or the reason why the endpoint may not serve the request. */
 type OpenStreamResult<Target> =
   | { readonly stream: Stream; readonly upstream: Target }
   | { readonly forbidden: string }
@@ -26,9 +26,9 @@ type OpenStreamResult<Target> =
  * Opens a stream to `first`, falling back to further picks from `upstreams`, and writes the headers
  * that precede the client's data. Returns undefined if no upstream can open a stream.
  *
- * Connections with a target go only to networks, and networks get nothing else. A network would
- * parse any other client's first bytes as a target, and an ordinary listener would ignore the
- * target.
+ * A connection that names a target may only go to a network endpoint, and a network endpoint
+ * accepts nothing else. Otherwise a network agent would parse the client's first bytes as a target,
+ * or an ordinary listener would ignore the target.
  */
 export function openStream<Request extends StreamRequest, Target extends Upstream>(
   first: Target | undefined,
@@ -40,7 +40,7 @@ export function openStream<Request extends StreamRequest, Target extends Upstrea
   for (let picks = 0; picks < PICKS_MAX; picks++) {
     const upstream = picks === 0 ? first : upstreams.pick(request)
     if (upstream === undefined) break
-    // For a relay, the remote node checks its tunnel's kind itself.
+    // Check local tunnels only. For a relayed connection, the remote node makes this check.
     if (upstream.nodeId === undefined && (upstream.dialsTargets === true) !== hasTarget) {
       return { forbidden: describeTargetMismatch(hasTarget) }
     }

@@ -55,7 +55,7 @@ function start(rate = new BandwidthLimiter(RATE)) {
   }
 }
 
-test('PacedUpstream: forwards all calls unchanged while under the limit', () => {
+test('PacedUpstream: forwards all calls unchanged while under the bandwidth limit', () => {
   const { calls, stream, peer } = start()
   stream.flushOpen()
   expect(stream.write(bytes(1_000))).toBe(true)
@@ -77,7 +77,7 @@ test('PacedUpstream: delivers received data immediately but delays its flow cont
   expect(calls).toEqual(['data 200000', 'credit 200000'])
 })
 
-test('PacedUpstream: a writer that exceeds the limit must wait for drain', () => {
+test('PacedUpstream: a writer that exceeds the bandwidth limit must wait for the drain event', () => {
   const { calls, stream } = start()
   expect(stream.write(bytes(150_000))).toBe(false)
   vi.advanceTimersByTime(490)
@@ -86,7 +86,7 @@ test('PacedUpstream: a writer that exceeds the limit must wait for drain', () =>
   expect(calls).toEqual(['write 150000', 'drain'])
 })
 
-test('PacedUpstream: drain also waits for room in the stream, and fires once', () => {
+test('PacedUpstream: the drain event fires once, after both the bandwidth limit and the stream allow writing', () => {
   const { calls, stream, peer, fill } = start()
   fill()
   stream.write(bytes(150_000))
@@ -96,7 +96,7 @@ test('PacedUpstream: drain also waits for room in the stream, and fires once', (
   expect(calls).toEqual(['write 150000', 'drain'])
 })
 
-test('PacedUpstream: waiting streams resume one at a time', () => {
+test('PacedUpstream: throttled streams resume one at a time', () => {
   const rate = new BandwidthLimiter(RATE)
   const all = Array.from({ length: 4 }, () => start(rate))
   for (const { peer, stream } of all) {

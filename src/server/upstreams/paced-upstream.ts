@@ -3,7 +3,10 @@ import type { Stream, StreamHandler } from '../../yamux/session.ts'
 import type { BandwidthLimiter } from './bandwidth-limiter.ts'
 import type { StreamKind, Upstream } from './upstream.ts'
 
-/** How many bytes a stream may write after a wait before the rate limit is checked again. */
+/**
+ * How many bytes a throttled stream may write when it resumes, before the bandwidth limit is
+ * checked again.
+ */
 const WRITE_QUANTUM_BYTES = 64 * 1024
 
 /** Wraps an upstream so that its streams share a bandwidth limit with other streams. */
@@ -171,7 +174,7 @@ class PacedStream implements Stream {
   }
 
   private get stream(): Stream {
-    assert(this.inner !== undefined, 'the stream is opened before it is used')
+    assert(this.inner !== undefined, 'the stream must be opened before it is used')
     return this.inner
   }
 

@@ -11,7 +11,7 @@ export type EndpointHandler = (routeKey: RouteKey, upstreamCount: number) => voi
 /** How long an upstream is ejected after it fails to reach its service. */
 const EJECTION_TIMES = { ejectMs: 1_000, ejectMaxMs: 30_000 }
 
-/** The maximum number of upstreams that are compared for one request. */
+/** The maximum number of upstreams that least-requests load balancing compares for one request. */
 const COMPARED_MAX = 8
 
 /**
@@ -52,7 +52,8 @@ export class EndpointRegistry {
   private readonly groups = new Map<RouteKey, UpstreamGroup>()
   private readonly watchers: EndpointHandler[] = []
   /**
-   * Keyed by endpoint and listener, because agents choose their own ids and could reuse another's.
+   * Tracks ejected listeners. The key includes the endpoint, because agents choose their own
+   * listener ids and two may choose the same.
    */
   private readonly ejections = new OutlierEjection<string>(EJECTION_TIMES)
   /** The key of each upstream in `ejections`. */
@@ -173,14 +174,14 @@ export class EndpointRegistry {
 
   private getEjectionKey(upstream: LocalUpstream): string {
     const key = this.keys.get(upstream)
-    assert(key !== undefined, 'the upstream is registered')
+    assert(key !== undefined, 'the upstream must be registered')
     return key
   }
 
   private remove(routeKey: RouteKey, upstream: LocalUpstream): void {
     const group = this.groups.get(routeKey)
     const index = group?.members.indexOf(upstream) ?? -1
-    assert(group !== undefined && index >= 0, 'the upstream being removed is registered')
+    assert(group !== undefined && index >= 0, 'cannot remove an upstream that is not registered')
     group.members.splice(index, 1)
     this.ejections.recordRecovery(this.getEjectionKey(upstream))
     this.total -= 1

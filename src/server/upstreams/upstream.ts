@@ -9,8 +9,8 @@ export interface Upstream {
   /** Whether the upstream currently accepts requests. */
   readonly canOpen: boolean
   /**
-   * Whether TCP streams report that the service was reached (`confirmed`). Otherwise only the
-   * stream's acceptance is known.
+   * Whether the upstream confirms each TCP connection once it has connected to its service.
+   * Otherwise the node only learns that the stream was accepted.
    */
   readonly confirms?: boolean | undefined
   /** Whether the agent reads the request's trace context and returns its own spans. */
@@ -48,12 +48,16 @@ export interface LocalUpstream extends Upstream, PinnableTunnel {
   readonly streamCount: number
   open(handler: StreamHandler, kind?: StreamKind): Stream | undefined
   /**
-   * Reports that the agent declined a relayed stream, whose events this upstream no longer sees.
+   * Reports that the agent could not reach its service for a relayed stream. The relay must call
+   * this, because the upstream does not see that stream's events.
    */
   declined?(): void
 }
 
-/** A request ends with its response, whereas a TCP connection may stay idle for hours. */
+/**
+ * The kind of client traffic: an HTTP request, which ends with its response, or a TCP connection,
+ * which may stay idle for hours.
+ */
 export type TrafficKind = 'request' | 'connection'
 
 /**

@@ -44,7 +44,7 @@ test("ConnectionDispatcher: spreads each port's connections evenly across worker
   }
 })
 
-test('ConnectionDispatcher: a new worker gets all connections until it catches up with the others', () => {
+test('ConnectionDispatcher: a new worker gets all new connections until it has as many as the existing workers', () => {
   const [old, young] = [new FakeWorker(), new FakeWorker()]
   const dispatch = dispatchTo(old)
   for (let i = 0; i < 3; i++) {

@@ -13,7 +13,10 @@ export interface ConnectionReceiver {
 }
 
 interface Connection extends ConnectionHandoff {
-  /** Kept until the worker acknowledges the handoff, so that it can be given to another worker. */
+  /**
+   * The socket is kept until the worker acknowledges the handoff. If the handoff fails, it goes to
+   * another worker.
+   */
   socket: Socket | undefined
   /** Called when the connection closes. */
   onClose: () => void
@@ -25,7 +28,7 @@ interface WorkerState {
   readonly counts: Record<SharedPort, number>
   /** The connection being handed off. The next handoff waits until this one is acknowledged. */
   pendingHandoff: Connection | undefined
-  /** True if the worker gets no new connections. */
+  /** True if the worker is draining and gets no new connections. */
   isLeaving: boolean
 }
 
@@ -33,7 +36,7 @@ interface WorkerState {
  * Hands each new connection to the worker with the fewest connections on that port. Tunnels are
  * long-lived, so only least-connections balancing evens out the load after a worker is replaced.
  *
- *     accepted ──▶ queued ──▶ handoff in progress ──taken──▶ served ──▶ closed
+ *     accepted ──▶ queued ──▶ handoff in progress ──acked──▶ served ──▶ closed
  *                     ▲                │
  *                     └────────────────┘ the worker died or was out of file descriptors
  *
@@ -74,7 +77,7 @@ export class ConnectionDispatcher {
     this.dispatchQueued()
   }
 
-  /** Stops giving new connections to a worker. It keeps its existing ones. */
+  /** Starts draining a worker: it gets no new connections, but keeps its existing ones. */
   leave(receiver: ConnectionReceiver): void {
     const worker = this.workers.get(receiver)
     if (worker !== undefined) worker.isLeaving = true
@@ -109,8 +112,8 @@ export class ConnectionDispatcher {
     if (worker.pendingHandoff !== connection || !this.workers.has(receiver)) return
     worker.connections.delete(connection.id)
     worker.counts[connection.port] -= 1
-    // Queue a copy, so that an earlier `recover` call that is still pending cannot mistake it for
-    // the lost connection.
+    // Queue a copy of the connection. Another pending `recoverLostHandoff` call compares by
+    // identity, and must not treat the new handoff as lost too.
     this.queue.add({ ...connection })
     // Offer the connection to the other workers first.
     this.dispatchQueued()
@@ -119,8 +122,9 @@ export class ConnectionDispatcher {
   }
 
   /**
-   * Handles a proxy port connection that has become a tunnel. It no longer counts toward that
-   * port's limits or drain, but still counts here so that tunnels are spread across the workers.
+   * Marks a proxy port connection as upgraded to a tunnel. The proxy port no longer counts it
+   * toward its limits or waits for it when draining. The dispatcher still counts it, to spread
+   * tunnels evenly across the workers.
    */
   markAsTunnel(receiver: ConnectionReceiver, id: number): void {
     const connection = this.workers.get(receiver)?.connections.get(id)

@@ -28,7 +28,7 @@ test("MergedKeys: sums an endpoint's upstream counts across workers", () => {
   expect(keys.get(SHOP)).toBe('0')
 })
 
-test('MergedKeys: keeps advertising any other key while at least one worker has it', () => {
+test('MergedKeys: keeps advertising a TLS or host key while at least one worker has it', () => {
   const { keys, merged } = advertised()
   for (const worker of ['w1', 'w2']) {
     merged.change(worker, [
@@ -43,7 +43,7 @@ test('MergedKeys: keeps advertising any other key while at least one worker has 
   expect([keys.get(tlsKey(SHOP)), keys.get('a.example')]).toEqual([undefined, 'none'])
 })
 
-test('MergedKeys: advertises an endpoint as TCP only while every worker that serves it does', () => {
+test('MergedKeys: advertises an endpoint as TCP-only if every worker that serves it reports it as TCP-only', () => {
   const { keys, merged } = advertised()
   const [mark, count] = [
     { key: tcpKey(SHOP), value: 'true' },
@@ -59,7 +59,7 @@ test('MergedKeys: advertises an endpoint as TCP only while every worker that ser
   expect(keys.has(mark.key)).toBe(false)
 })
 
-test('MergedKeys: gives a new worker the keys of every other worker', () => {
+test('MergedKeys: sends a new worker the gossip keys of all other workers', () => {
   const { merged } = advertised()
   merged.change('w1', [{ key: endpointKey(SHOP), value: '2' }])
   expect([...merged.tableChanges()]).toEqual([

@@ -6,10 +6,10 @@ import type { KeyChange, TableChange } from './worker-messages.ts'
 /**
  * Merges the gossip keys advertised by a node's workers into the keys that the node advertises:
  *
- *     endpoint:shop    worker 1: 2, worker 2: 1    ──▶ 3          the sum
- *     host:a.example   worker 1: shop, worker 2: b ──▶ b          the first in sort order
- *     tcp:shop         worker 1 only               ──▶ none       needs all the endpoint's workers
- *     listener:…       worker 2: its traits        ──▶ the same   any one of the values
+ *     endpoint:shop    worker 1: 2, worker 2: 1    ──▶ 3       the sum
+ *     host:a.example   worker 1: shop, worker 2: b ──▶ b       the first value in sort order
+ *     tcp:shop         worker 1 only               ──▶ unset   needs all the endpoint's workers
+ *     listener:…       worker 2: x                 ──▶ x       any one of the values
  */
 export class MergedKeys {
   private readonly announcer: Announcer

@@ -1,6 +1,8 @@
 import type { ProcessUsage } from '../tenants/quotas.ts'
 
-/** Tracks each worker's usage of tenant quotas. Workers send and receive only changes. */
+/**
+ * Tracks each worker's usage of tenant quotas. Only changed values are exchanged with the workers.
+ */
 export class QuotaUsage {
   /** Usage by tenant id, then by worker id. Zero usage has no entry. */
   private readonly usageByTenant = new Map<string, Map<string, ProcessUsage>>()

@@ -34,8 +34,8 @@ export class RollingRestart {
   }
 
   /**
-   * Replaces all workers with a lower `version`. If a restart is already running, it picks up the
-   * new version and this call returns immediately.
+   * Replaces all workers whose settings version is lower than `getVersion()`. If a restart is
+   * already running, it picks up the new version and this call returns immediately.
    */
   async run(version: () => number): Promise<void> {
     if (this.isRunning || this.findOutdated(version()) === undefined) return
@@ -55,7 +55,7 @@ export class RollingRestart {
       if (!pool.isShuttingDown) logger.info('workers replaced', { workers: pool.count, seconds })
     } catch (error) {
       const reason = describeError(error)
-      logger.error('workers not replaced; the old ones keep their settings', { reason })
+      logger.error('failed to replace workers; the old workers keep running with the previous settings', { reason })
     } finally {
       this.isRunning = false
     }

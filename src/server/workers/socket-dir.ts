@@ -7,7 +7,10 @@ import { errorCode } from '../../std/errors.ts'
 /** macOS limits a socket path to 104 bytes. The subdirectory and socket names use 30 of them. */
 const PARENT_PATH_BYTES_MAX = 73
 
-/** Includes /dev/shm, which stays writable in containers with a read-only root filesystem. */
+/**
+ * Returns the candidate temporary directories. /dev/shm is included because it stays writable in
+ * containers with a read-only root filesystem.
+ */
 function getTempDirs(): string[] {
   return [...new Set([tmpdir(), '/dev/shm', '/tmp'])]
 }
@@ -21,7 +24,7 @@ export async function createSocketDir(candidates = getTempDirs()): Promise<strin
   const failures = []
   for (const parentDir of candidates) {
     if (Buffer.byteLength(parentDir) > PARENT_PATH_BYTES_MAX) {
-      failures.push(`${parentDir} (too long for a socket)`)
+      failures.push(`${parentDir} (path too long for a socket)`)
       continue
     }
     try {

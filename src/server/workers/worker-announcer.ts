@@ -5,8 +5,8 @@ import type { Announcer } from '../membership/membership.ts'
 import type { KeyChange } from './worker-messages.ts'
 
 /**
- * Sends a worker's gossip keys to the primary process, which is the cluster member. Changes made
- * synchronously are batched into one message.
+ * Sends a worker's gossip keys to the primary process, which gossips them on the worker's behalf.
+ * Changes made in the same tick are batched into one message.
  */
 export class WorkerAnnouncer implements Announcer {
   private readonly table: ClusterTable

@@ -13,9 +13,7 @@ export interface Worker {
   readonly receiver: ConnectionReceiver
   /** Settings generation. Incremented whenever a setting changes that requires new workers. */
   readonly version: number
-  /**
-   * True while the worker drains its clients and listeners to other workers and gets no new ones.
-   */
+  /** True while the worker is draining before it is replaced. It gets no new connections. */
   isRetiring: boolean
   load: WorkerLoad
 }
@@ -92,8 +90,8 @@ export class WorkerGroup {
   }
 
   /**
-   * Calls a method on every worker and returns the results. Workers that die are left out, and any
-   * other failure rejects.
+   * Calls an IPC method on every worker and returns the results. Workers that die during the call
+   * are skipped. Any other failure rejects the promise.
    */
   async request<Name extends keyof WorkerMethods>(
     call: Name,

@@ -35,7 +35,7 @@ export interface WorkerStartOptions {
    */
   readonly path: string
   readonly gossipPath: string
-  /** True if the node is draining, so the worker must send listeners to other nodes. */
+  /** True if the node is draining. The worker then tells listeners to reconnect to other nodes. */
   readonly isLeaving: boolean
 }
 
@@ -44,11 +44,12 @@ export interface WorkerLoad {
   readonly requests: number
   readonly streams: number
   readonly tunnels: number
-  /** Number of tunnels that have not been asked to move. */
+  /** Number of tunnels that are not draining. */
   readonly stayingTunnels: number
   /**
-   * See DialledListeners. `movedHereAgoMs` is the time since a listener last arrived after another
-   * node asked it to move.
+   * Input for the rebalancer. `hasStuckListener` is true if a listener recently failed to reach
+   * another node. `movedHereAgoMs` is the time since a listener last reconnected here at another
+   * node's request.
    */
   readonly hasStuckListener: boolean
   readonly movedHereAgoMs: number
@@ -58,7 +59,10 @@ export interface WorkerLoad {
 export interface ConnectionHandoff {
   readonly id: number
   readonly port: SharedPort
-  /** Name of the TCP port it arrived on (proxy/tcp-ports.ts), which counts as the proxy port. */
+  /**
+   * Name of the TCP port that accepted the connection (see proxy/tcp-ports.ts). In that case,
+   * `port` is `proxy`.
+   */
   readonly tcpPort?: string | undefined
 }
 
@@ -79,7 +83,7 @@ export interface WorkerShutdownOptions {
 
 /** The IPC methods that the primary process calls on a worker. */
 export interface WorkerMethods {
-  /** Initializes the worker. It can accept connections once this resolves. */
+  /** Initializes the worker. The worker is ready for connections once this resolves. */
   begin(options: WorkerStartOptions): Promise<void>
   /** Hands over a connection. The socket is attached unless the client has already disconnected. */
   take(connection: ConnectionHandoff): void
@@ -90,19 +94,23 @@ export interface WorkerMethods {
   reload(settings: object): void
   /** Reports that another worker has banned a client IP. */
   banned(ban: PortBan): void
-  /** Reports that another worker asked these listeners to reconnect, so they may arrive here. */
+  /**
+   * Reports that another worker told these listeners to reconnect. They may connect to this worker
+   * next.
+   */
   listenersAsked(listeners: readonly ListenerRef[]): void
   /**
-   * Drains the worker's clients and listeners to the other workers. Resolves when none remain, or
-   * after `withinMs` at the latest.
+   * Drains the worker: its clients and listeners reconnect to the other workers. Resolves when all
+   * have disconnected, or after `withinMs` at the latest.
    */
   retire(withinMs: number): Promise<void>
   /** Returns this worker's part of an RPC result (see `merge` in rpc/call.ts). */
   call(call: ProcessCall): Promise<unknown>
   metrics(body: null): Promise<MetricValues>
   /**
-   * This and the following methods mirror the steps of NodeTraffic. `sendListenersAway` maps to
-   * `drainTunnels`, and `cut` to `abort`.
+   * Starts draining. This and the following methods map to the `Traffic` interface: `leave` to
+   * `startDraining`, `stay` to `stopDraining`, `moveListeners` to `migrateListeners`,
+   * `sendListenersAway` to `drainTunnels`, and `cut` to `abort`.
    */
   leave(body: null): void
   stay(body: null): void
@@ -130,7 +138,10 @@ export interface PrimaryMethods {
   loaded(load: WorkerLoad): void
   /** Reports the tenants whose usage in this worker has changed. */
   tenantsUsed(usage: readonly ProcessUsage[]): void
-  /** Reports that this worker asked these listeners to reconnect, to this node or another. */
+  /**
+   * Reports that this worker told these listeners to reconnect, either to this node or to another
+   * node.
+   */
   listenersAsked(listeners: readonly ListenerRef[]): void
   /** Runs an RPC that the worker sends to its own node. */
   call(call: ProcessCall): Promise<unknown>

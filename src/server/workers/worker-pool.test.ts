@@ -37,7 +37,7 @@ const beginning = (then: string): string =>
     if (call === 'end') process.exit(0)
   })`
 
-test('WorkerPool: replaces a worker that dies, and gives up after five deaths', async () => {
+test('WorkerPool: restarts a crashed worker, and gives up after five crashes', async () => {
   const { pool, logger } = poolOf(beginning('process.exit(3)'))
   await pool.start(NODE)
   expect((await pool.failed).message).toBe('five workers died within a minute')
@@ -58,7 +58,7 @@ test('WorkerPool: logs the output of a worker that crashes', async () => {
   await eventually(() => expect(logger.messages).toContain('Error: out of order'))
 })
 
-test('WorkerPool: stays unchanged if a worker cannot start with new settings', async () => {
+test('WorkerPool: keeps the existing workers if a worker cannot start with new settings', async () => {
   const { pool, logger } = poolOf(`process.on('message', ({ call, id, body }) => {
     if (call === 'begin' && body.settings.isBad) process.exit(5)
     if (call === 'begin') process.send({ id })

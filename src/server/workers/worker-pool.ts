@@ -41,7 +41,9 @@ export interface WorkerPoolDeps {
   readonly records: () => readonly SharedRecord[]
   /** Handles a gossip sync stream opened by another node. */
   readonly syncAsked: (socket: Socket) => void
-  /** Returns whether the node is draining, so that listeners must move to other nodes. */
+  /**
+   * Returns whether the node is draining, in which case listeners must reconnect to other nodes.
+   */
   readonly isLeaving: () => boolean
   /** Returns the grace period for a worker that is being replaced. */
   readonly graceMs: () => number
@@ -91,7 +93,7 @@ export class WorkerPool {
     return this.options.count
   }
 
-  /** Resolves when workers crash so often that restarting them is pointless. */
+  /** Resolves when the workers are crash-looping and the pool stops restarting them. */
   get failed(): Promise<Error> {
     return this.supervisor.failed
   }
@@ -127,8 +129,8 @@ export class WorkerPool {
   }
 
   /**
-   * Starts one worker with new settings as a canary. The caller then replaces the others with
-   * `replaceOld`. Rejects, leaving everything unchanged, if the worker fails to start.
+   * Starts one worker with the new settings as a canary. The caller then replaces the remaining
+   * workers with `replaceOutdated`. If the canary fails to start, rejects and changes nothing.
    */
   async startCanary(settings: object): Promise<void> {
     // The pool has not been started yet.
@@ -137,19 +139,20 @@ export class WorkerPool {
     this.version += 1
   }
 
-  /** Replaces, one at a time, the workers started before the last `startCanary`. */
+  /** Performs a rolling restart of the workers that were started before the latest canary. */
   async replaceOld(): Promise<void> {
     await this.rollingRestart.run(() => this.version)
   }
 
-  /** Stops replacing workers that exit. */
+  /** Begins shutdown: workers that exit are no longer restarted. */
   leave(): void {
     this.isShuttingDown = true
     if (this.workers.isEmpty) this.dispatcher.close()
   }
 
   /**
-   * Aborts in-flight traffic and queued connections. Kills any worker that does not comply in time.
+   * Aborts in-flight traffic and closes queued connections. Kills any worker that does not respond
+   * within ABORT_TIMEOUT_MS.
    */
   abort(): void {
     for (const { process } of this.workers.all()) {
@@ -180,7 +183,7 @@ export class WorkerPool {
     isReplacement = false,
   } = {}): Promise<void> {
     const { node } = this
-    assert(node !== undefined && settings !== undefined, 'the pool has started')
+    assert(node !== undefined && settings !== undefined, 'the pool must already be started')
     const { program, logger } = this.options
     const id = randomBytes(8).toString('hex')
     const path = join(this.socketDir, id)
@@ -213,8 +216,8 @@ export class WorkerPool {
       throw error
     }
     logger.info('worker started', { worker: id, pid: process.pid })
-    // These lines run synchronously, so the state is consistent, and the worker receives the
-    // messages in this order.
+    // Send the initial state and register the worker without awaiting in between. No update can
+    // then be missed, and the worker receives the messages in this order.
     this.workers.notify('tableChanged', [{ type: 'worker', id, path }])
     channel.notify('tableChanged', [...this.initialTableChanges()])
     channel.notify('recordsChanged', records())
@@ -223,7 +226,10 @@ export class WorkerPool {
     this.dispatcher.add(receiver)
   }
 
-  /** Drains a worker to the other workers and waits for it to exit. */
+  /**
+   * Drains a worker and waits for it to exit. Its clients and listeners reconnect to the other
+   * workers.
+   */
   async retire(worker: Worker): Promise<void> {
     const { receiver, process } = worker
     const { channel } = process
@@ -315,7 +321,7 @@ export class WorkerPool {
     this.supervisor.onWorkerDied(id, exit, () => {
       if (this.isShuttingDown) return
       this.launch({ isReplacement: true }).catch((error: unknown) => {
-        logger.error('worker cannot begin', { reason: describeError(error) })
+        logger.error('failed to start a replacement worker', { reason: describeError(error) })
       })
     })
   }

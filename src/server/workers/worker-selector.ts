@@ -12,7 +12,7 @@ interface WorkerSelectorDeps {
 
 const NO_NODES: ReadonlySet<string> = new Set()
 
-/** Selects which of this node's workers handles a request that another node relayed to this one. */
+/** Selects the worker that should handle a request relayed from another node. */
 export class WorkerSelector {
   private readonly deps: WorkerSelectorDeps
 
@@ -53,8 +53,8 @@ export class WorkerSelector {
   }
 
   /**
-   * Returns whether another worker has a healthy upstream, meaning one not known to be failing to
-   * reach its service.
+   * Returns whether another worker has a healthy upstream for the endpoint. An upstream is healthy
+   * unless it is known to be unable to reach its service.
    */
   hasHealthyUpstream(routeKey: RouteKey): boolean {
     const search = { triedNodes: NO_NODES, healthyOnly: true }
@@ -68,8 +68,8 @@ export class WorkerSelector {
 }
 
 /**
- * Picks a worker by rendezvous hashing. All requests of a connection-bound login (such as NTLM)
- * must go to the same worker, because only one agent holds that connection.
+ * Picks a worker by rendezvous hashing. With connection-based authentication such as NTLM, all
+ * requests must go to the same worker, because only one agent holds the authenticated connection.
  */
 function pickWorkerByHash(
   connectionId: string,

@@ -70,7 +70,7 @@ class Trial {
       new Set(this.outcomes),
     )
     let holds = listening === uses
-    for (const id of IDS) holds = (await this.isInSyncWith(id, names)) && holds
+    for (const id of IDS) holds = (await this.hasAll(id, names)) && holds
     const next = await this.admitted(key, ['pump-next'])
     const single = await this.api<{ key: string }>('n2', 'join-keys', { names: 'racer-*' })
     const racers = await this.admitted(single.key, ['racer-1', 'racer-2'])
@@ -134,7 +134,7 @@ class Trial {
   }
 
   /** Whether the node has a record with the right key for each name, no other, and counts so. */
-  private async isInSyncWith(id: string, names: readonly string[]): Promise<boolean> {
+  private async hasAll(id: string, names: readonly string[]): Promise<boolean> {
     type Held = { kind: string; key: string; value: { publicKey?: string } }
     const { records } = await this.api<{ records: Held[] }>(id, 'records/export', {})
     const agents = records.filter(({ kind }) => kind === 'agent')

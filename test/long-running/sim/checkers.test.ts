@@ -63,7 +63,7 @@ test('checkers: detect a lost deletion', () => {
 })
 
 test('checkers: detect a deleted key that is resurrected', () => {
-  plant(NodeState.prototype, 'collect', (state) => {
+  plant(NodeState.prototype, 'collectTombstones', (state) => {
     for (const entry of state.entries()) {
       if (entry.deleted) Object.assign(entry, { deleted: false, value: '1' })
     }
@@ -72,7 +72,7 @@ test('checkers: detect a deleted key that is resurrected', () => {
 })
 
 test('checkers: detect a forgotten tombstone', () => {
-  plant(Tombstones.prototype, 'bury', () => undefined)
+  plant(Tombstones.prototype, 'add', () => undefined)
   expect(isCaughtBy('buried stays buried', 60)).toBe(true)
 })
 
@@ -97,22 +97,22 @@ test('checkers: detect a gossip packet that is one byte over the size limit', ()
 })
 
 test('Gossiper: fails an assertion on a packet that is one byte over the size limit', () => {
-  plant(Exchange.prototype, 'packetRoom', (_exchange, packetRoom) => Number(packetRoom()) + 1)
+  plant(Exchange.prototype, 'getPayloadBytesMax', (_exchange, original) => Number(original()) + 1)
   expect(() => runSeed({ seed: 1 })).toThrow('a packet must not exceed packetBytesMax')
 })
 
 test("checkers: detect a gossip message that modifies the receiver's local keys", () => {
-  plant(LocalNode.prototype, 'hear', (self) => self.upsert('endpoint:planted', '1'))
+  plant(LocalNode.prototype, 'observeDigestEntry', (self) => self.upsert('endpoint:planted', '1'))
   expect(isCaughtBy('only its program changes a node', 3)).toBe(true)
 })
 
 test('checkers: detect a cluster that never tries to rejoin lost nodes', () => {
   plant(RejoinScheduler.prototype, 'dueAddresses', () => [])
-  plant(RejoinScheduler.prototype, 'dueJoins', () => [])
+  plant(RejoinScheduler.prototype, 'dueJoinAddresses', () => [])
   expect(isCaughtBy('liveness', 3)).toBe(true)
 })
 
 test('checkers: detect a route to a node that left', () => {
-  plant(ClusterTable.prototype, 'left', () => undefined)
+  plant(ClusterTable.prototype, 'markLeft', () => undefined)
   expect(isCaughtBy('routing mirrors gossip', 20)).toBe(true)
 })

@@ -57,7 +57,7 @@ test('a node without quorum rejects enrollments immediately, and still does afte
   await sim.run(10_000)
   expect(await ask(alone, 'pump')).toEqual(MINORITY)
   expect(await operate(alone, 'clearAgent', 'known')).toMatchObject({ status: 503 })
-  const warnings = [expect.stringContaining('its name is not free')]
+  const warnings = [expect.stringContaining('its name is still taken')]
   expect(await operate(alone, 'clearAgent', 'stolen')).toMatchObject({ status: 200, warnings })
   expect(alone.node.roster.get('stolen').state).toBe('removed')
   const backup = alone.node.records.restore([], true)

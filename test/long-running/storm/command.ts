@@ -28,13 +28,13 @@ async function run(flags: Flags): Promise<boolean> {
     agentProgram: flags.text('agent-program') ?? PIKO,
     say: (line) => console.log(line),
   })
-  for (const { name, servedMs, lookupsDoneMs, lost } of phases) {
+  for (const { name, servedMs, completeMs, lost } of phases) {
     console.log(
       `${name}: every endpoint served ${after(servedMs)}, ` +
-        `all tunnels connected ${after(lookupsDoneMs)}, ${lost} lost`,
+        `all tunnels connected ${after(completeMs)}, ${lost} lost`,
     )
   }
-  return phases.every(({ lookupsDoneMs, lost }) => lookupsDoneMs !== undefined && lost === 0)
+  return phases.every(({ completeMs, lost }) => completeMs !== undefined && lost === 0)
 }
 
 function after(ms: number | undefined): string {

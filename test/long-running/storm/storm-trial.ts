@@ -21,7 +21,7 @@ export interface StormPhase {
   /** Every endpoint had a tunnel. */
   readonly servedMs: number | undefined
   /** Every endpoint had tunnels to two nodes. */
-  readonly lookupsDoneMs: number | undefined
+  readonly completeMs: number | undefined
   /** Tunnels that broke off at nodes that were not killed. */
   readonly lost: number
 }
@@ -59,7 +59,7 @@ class StormTrial {
 
   async run(): Promise<readonly StormPhase[]> {
     const start = await this.phase('start')
-    if (start.lookupsDoneMs === undefined) return [start]
+    if (start.completeMs === undefined) return [start]
     const oldest = this.fleet.nodes[0] as PikoProcess
     this.census.kill(oldest.name)
     const [killed] = await Promise.all([this.phase('kill -9'), kill(oldest)])
@@ -72,21 +72,21 @@ class StormTrial {
     const startedMs = performance.now()
     const progress = setInterval(() => this.sayProgress(name, startedMs), SAY_MS).unref()
     let servedMs: number | undefined
-    let lookupsDoneMs: number | undefined
-    while (lookupsDoneMs === undefined && performance.now() - startedMs < limitMs) {
+    let completeMs: number | undefined
+    while (completeMs === undefined && performance.now() - startedMs < limitMs) {
       await this.ticker.after(LOOK_MS)
       const { served, complete } = this.census.count()
       if (served === endpoints) servedMs ??= performance.now() - startedMs
-      if (complete === endpoints) lookupsDoneMs = performance.now() - startedMs
+      if (complete === endpoints) completeMs = performance.now() - startedMs
     }
-    if (lookupsDoneMs !== undefined) await this.ticker.after(watchMs)
+    if (completeMs !== undefined) await this.ticker.after(watchMs)
     clearInterval(progress)
     const { losses, lostCount: lost } = this.census
     for (const [text, count] of this.warnings) say(`  ${count} × ${text}`)
     for (const [reason, count] of losses) say(`  ${count} × lost: ${reason}`)
     this.warnings.clear()
     losses.clear()
-    return { name, servedMs, lookupsDoneMs, lost }
+    return { name, servedMs, completeMs, lost }
   }
 
   private sayProgress(name: string, startedMs: number): void {

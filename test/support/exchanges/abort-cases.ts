@@ -25,7 +25,7 @@ const finish: GiveUp = ({ sockets }) => void sockets[0]?.end()
 
 /** An early close of one end reaches the other, and a truncation never looks like a clean end. */
 export const ABORT_CASES: ExchangeCases = {
-  'a client that gives up before or in its response is missed by the service': async (scene) => {
+  'a client abort before or during the response closes the service connection': async (scene) => {
     for (const giveUp of [cancel, kill]) {
       for (const start of ['', HALF_OF_LENGTH, HALF_OF_CHUNKS]) {
         const user = await scene.connect()
@@ -39,7 +39,7 @@ export const ABORT_CASES: ExchangeCases = {
     await idle(scene)
   },
 
-  'an upload that breaks off never looks whole': async (scene) => {
+  'an aborted upload never looks complete to the service': async (scene) => {
     for (const giveUp of [cancel, kill, finish]) {
       for (const length of ['10', undefined]) {
         const user = await scene.connect()
@@ -53,7 +53,7 @@ export const ABORT_CASES: ExchangeCases = {
     await idle(scene)
   },
 
-  'nothing is left of thirty clients that were killed in mid-transfer': async (scene) => {
+  'thirty clients killed mid-transfer leak no requests or connections': async (scene) => {
     const users = await Promise.all(Array.from({ length: 30 }, async () => scene.connect()))
     for (const user of users) {
       const { client, peer } = await user.open('GET')
@@ -66,7 +66,7 @@ export const ABORT_CASES: ExchangeCases = {
     await idle(scene)
   },
 
-  'a service that dies before the end of its head is a 502': async ({ open }) => {
+  'a service that disconnects before its headers are complete causes a 502': async ({ open }) => {
     for (const method of ['GET', 'POST']) {
       for (const start of ['', 'HTTP/1.1 200 OK\r\nContent-Le']) {
         for (const leave of LEAVES) {
@@ -79,7 +79,7 @@ export const ABORT_CASES: ExchangeCases = {
     }
   },
 
-  'an upload to a service that is not there is a 502': async ({ serve, send }) => {
+  'an upload to an unreachable service gets a 502': async ({ serve, send }) => {
     await serve(NO_SERVICE)
     const client = send('PUT', { 'content-length': '1000000' })
     client.sender.write(Buffer.alloc(1_000_000))
@@ -87,7 +87,7 @@ export const ABORT_CASES: ExchangeCases = {
     await client.text(UNREACHABLE.body)
   },
 
-  'a response that breaks off never looks whole, and harms no other': async (scene) => {
+  'a truncated response never looks complete and affects no other request': async (scene) => {
     const waiting = await scene.open('GET')
     for (const [start, body, leave] of [
       [HALF_OF_LENGTH, 'half', 'finish'],
@@ -109,7 +109,7 @@ export const ABORT_CASES: ExchangeCases = {
     await idle(scene)
   },
 
-  'a malformed chunk cuts the response': async (scene) => {
+  'a malformed chunk aborts the response': async (scene) => {
     const { client, peer } = await scene.open('GET')
     peer.send(HALF_OF_CHUNKS)
     await client.text('half')

@@ -35,7 +35,7 @@ const BODILESS_RESPONSES = [
 
 /** Bodies, trailers, expectations and early responses. */
 export const BODY_CASES: ExchangeCases = {
-  'a response arrives piece by piece, however it is framed': async ({ open }) => {
+  'a response is streamed, regardless of its framing': async ({ open }) => {
     for (const { head, piece, last } of FRAMINGS) {
       const { client, peer } = await open('GET')
       peer.send(head)
@@ -50,7 +50,7 @@ export const BODY_CASES: ExchangeCases = {
     }
   },
 
-  'an upload arrives piece by piece, with a length and without': async ({ open }) => {
+  'an upload is streamed, with or without Content-Length': async ({ open }) => {
     for (const headers of [{ 'content-length': '5' }, {}]) {
       const { client, peer } = await open('POST', headers)
       for (const letter of 'hello') {
@@ -64,7 +64,7 @@ export const BODY_CASES: ExchangeCases = {
     }
   },
 
-  'both directions flow at the same time': async ({ open }) => {
+  'request and response bodies are streamed at the same time': async ({ open }) => {
     const { client, peer } = await open('POST')
     peer.send(CHUNKED)
     await client.head()
@@ -80,7 +80,7 @@ export const BODY_CASES: ExchangeCases = {
     expect(await client.rest()).toMatchObject({ ending: 'whole', body: 'ONETWOSIX' })
   },
 
-  'a body of any size keeps its bytes and its framing, there and back': async (scene) => {
+  'a body of any size keeps its content and framing in both directions': async (scene) => {
     const service = await startService(async (request, response) => {
       const body = await bodyOf(request)
       // Once the head is out, node:http can no longer count the body.
@@ -107,7 +107,7 @@ export const BODY_CASES: ExchangeCases = {
     }
   },
 
-  'trailers pass both ways, except those that belong into a head': async ({ open }) => {
+  'trailers are forwarded both ways, except header-only fields': async ({ open }) => {
     const opened = await open('POST', { trailer: 'x-sum, range' })
     opened.client.sender.write('hi')
     opened.client.sender.end({ 'x-sum': 'up', range: 'bytes=0-1' })
@@ -117,7 +117,7 @@ export const BODY_CASES: ExchangeCases = {
     expect([seen.body, Object.entries(seen.trailers)]).toEqual(['hi', [['x-sum', 'down']]])
   },
 
-  'a Trailer field in a response that cannot have trailers is harmless': async ({ open }) => {
+  'a Trailer header on a response that cannot have trailers is harmless': async ({ open }) => {
     for (const framing of ['Content-Length: 2\r\n', '']) {
       const seen = await responds(await open('GET'), `${OK}${framing}Trailer: x\r\n\r\nhi`)
       expect(seen).toMatchObject({ status: 200, ending: 'whole', body: 'hi' })
@@ -140,7 +140,7 @@ export const BODY_CASES: ExchangeCases = {
     expect(scene.sockets).toHaveLength(1)
   },
 
-  'the service decides whether a body may come': async ({ open }) => {
+  'the service decides whether to accept Expect: 100-continue': async ({ open }) => {
     const expecting = { expect: '100-continue', 'content-length': '4' }
     const { client, peer, lines } = await open('POST', expecting)
     expect(lineValue(lines, 'expect')).toBe('100-continue')
@@ -158,7 +158,7 @@ export const BODY_CASES: ExchangeCases = {
     expect(await refused.client.rest()).toMatchObject({ ending: 'whole', body: 'no' })
   },
 
-  'a response may come before the upload is over': async ({ open }) => {
+  'a response can arrive before the upload has finished': async ({ open }) => {
     const { client, peer } = await open('PUT')
     client.sender.write('half')
     await peer.until('half')
@@ -168,9 +168,7 @@ export const BODY_CASES: ExchangeCases = {
     await peer.ending()
   },
 
-  'an early response arrives during a large upload, also when the service closes': async (
-    scene,
-  ) => {
+  'an early response arrives during a large upload, even if the service closes': async (scene) => {
     for (const closes of [false, true]) {
       const { client, peer } = await scene.open('PUT', { 'content-length': '8000000' })
       client.sender.write(Buffer.alloc(4_000_000))
@@ -181,7 +179,7 @@ export const BODY_CASES: ExchangeCases = {
     }
   },
 
-  'a client need not wait for the 100 that it asked for': async ({ open }) => {
+  'a client can send its body without waiting for 100 Continue': async ({ open }) => {
     const opened = await open('POST', { expect: '100-continue', 'content-length': '4' })
     opened.client.sender.write('body')
     opened.client.sender.end()

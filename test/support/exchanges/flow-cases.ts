@@ -60,9 +60,7 @@ async function stuck({ open, send }: Scene, progress: () => number): Promise<voi
 
 /** A slow reader holds back its own sender only. */
 export const FLOW_CASES: ExchangeCases = {
-  'an end that does not read stops only the other end; then 32 MiB pass each way': async (
-    scene,
-  ) => {
+  'backpressure stalls only the sender, and 32 MiB then arrive each way': async (scene) => {
     const { client, peer } = await scene.open('PUT', { 'content-length': String(LARGE_BYTES) })
     peer.send(`${OK}\r\n`)
     await client.head()

@@ -29,42 +29,54 @@ const LINES = [
 
 /** Old forms of responses that have one reading. Bodies say `hi`. */
 const MENDED: readonly (readonly [string, string])[] = [
-  ['lines that end with LF', 'HTTP/1.1 200 OK\nX-Old: a b\nContent-Length: 2\n\nhi'],
-  ['LF among CRLF', 'HTTP/1.1 200 OK\r\nX-Old: a b\nContent-Length: 2\r\n\nhi'],
-  ['equal lengths', `HTTP/1.1 200 OK\r\nX-Old: a b\r\n${'Content-Length: 2\r\n'.repeat(3)}\r\nhi`],
-  ['a folded field', 'HTTP/1.1 200 OK\r\nX-Old: a\r\n\t b\r\nContent-Length: 2\r\n\r\nhi'],
-  ['blanks before a colon', 'HTTP/1.1 200 OK\r\nX-Old \t: a b\r\nContent-Length: 2\r\n\r\nhi'],
+  ['bare LF line endings', 'HTTP/1.1 200 OK\nX-Old: a b\nContent-Length: 2\n\nhi'],
+  ['mixed LF and CRLF line endings', 'HTTP/1.1 200 OK\r\nX-Old: a b\nContent-Length: 2\r\n\nhi'],
+  [
+    'identical Content-Length headers',
+    `HTTP/1.1 200 OK\r\nX-Old: a b\r\n${'Content-Length: 2\r\n'.repeat(3)}\r\nhi`,
+  ],
+  ['a folded header', 'HTTP/1.1 200 OK\r\nX-Old: a\r\n\t b\r\nContent-Length: 2\r\n\r\nhi'],
+  ['whitespace before a colon', 'HTTP/1.1 200 OK\r\nX-Old \t: a b\r\nContent-Length: 2\r\n\r\nhi'],
   [
     'padded chunk sizes',
     'HTTP/1.1 200 OK\r\nX-Old: a b\r\nTransfer-Encoding: chunked\r\n\r\n2   \r\nhi\r\n0\t\r\n\r\n',
   ],
   [
-    'chunks in HTTP/1.0',
+    'chunked encoding in HTTP/1.0',
     'HTTP/1.0 200 OK\r\nX-Old: a b\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\n\r\n',
   ],
   [
-    'interim lines that end with LF',
+    'a 1xx response with bare LF line endings',
     'HTTP/1.1 100 Continue\n\nHTTP/1.1 200 OK\nX-Old: a b\nContent-Length: 2\n\nhi',
   ],
-  ['a body up to the end behind LF', 'HTTP/1.0 200 OK\nX-Old: a b\n\nhi'],
+  ['a close-delimited body after bare LF line endings', 'HTTP/1.0 200 OK\nX-Old: a b\n\nhi'],
 ]
 
 const REFUSED: readonly (readonly [string, string])[] = [
-  ['lengths that differ', 'HTTP/1.1 200 OK\nContent-Length: 2\nContent-Length: 3\n\nhi'],
-  ['a list of lengths', 'HTTP/1.1 200 OK\r\nContent-Length: 2, 2\r\n\r\nhi'],
-  ['a folded length', 'HTTP/1.1 200 OK\r\nContent-Length:\r\n 2\r\n\r\nhi'],
-  ['a blank behind Content-Length', 'HTTP/1.1 200 OK\r\nContent-Length : 2\r\n\r\nhi'],
-  ['a folded coding', 'HTTP/1.1 200 OK\nTransfer-Encoding:\n chunked\n\n0\r\n\r\n'],
-  ['a blank behind Transfer-Encoding', 'HTTP/1.1 200 OK\nTransfer-Encoding : chunked\n\n'],
   [
-    'both framings in HTTP/1.0',
+    'conflicting Content-Length headers with bare LF',
+    'HTTP/1.1 200 OK\nContent-Length: 2\nContent-Length: 3\n\nhi',
+  ],
+  ['a list in Content-Length', 'HTTP/1.1 200 OK\r\nContent-Length: 2, 2\r\n\r\nhi'],
+  ['a folded Content-Length', 'HTTP/1.1 200 OK\r\nContent-Length:\r\n 2\r\n\r\nhi'],
+  ['a space after Content-Length', 'HTTP/1.1 200 OK\r\nContent-Length : 2\r\n\r\nhi'],
+  ['a folded Transfer-Encoding', 'HTTP/1.1 200 OK\nTransfer-Encoding:\n chunked\n\n0\r\n\r\n'],
+  ['a space after Transfer-Encoding', 'HTTP/1.1 200 OK\nTransfer-Encoding : chunked\n\n'],
+  [
+    'Content-Length with Transfer-Encoding in HTTP/1.0',
     'HTTP/1.0 200 OK\r\nContent-Length: 2\r\nTransfer-Encoding: chunked\r\n\r\nhi',
   ],
-  ['CR alone', 'HTTP/1.1 200 OK\rContent-Length: 2\r\n\r\nhi'],
+  ['a bare CR', 'HTTP/1.1 200 OK\rContent-Length: 2\r\n\r\nhi'],
   ['a NUL', 'HTTP/1.1 200 OK\nA: \0\nContent-Length: 2\n\nhi'],
-  ['no HTTP at all', 'SSH-2.0-OpenSSH\r\n\r\n'],
-  ['both framings', 'HTTP/1.1 200 OK\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n'],
-  ['two lengths', 'HTTP/1.1 200 OK\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n'],
+  ['a non-HTTP response', 'SSH-2.0-OpenSSH\r\n\r\n'],
+  [
+    'Content-Length with Transfer-Encoding',
+    'HTTP/1.1 200 OK\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n',
+  ],
+  [
+    'conflicting Content-Length headers',
+    'HTTP/1.1 200 OK\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n',
+  ],
   ['a 101 without a requested upgrade', 'HTTP/1.1 101 Switching Protocols\r\nUpgrade: x\r\n\r\n'],
 ]
 
@@ -92,7 +104,7 @@ const HEAD_FIELDS = {
  * a reader behind Piko could take for another message does not.
  */
 export const FORM_CASES: ExchangeCases = {
-  'any method and target reach the service as they are': async ({ open, service }) => {
+  'any method and request target reach the service unchanged': async ({ open, service }) => {
     for (const line of LINES) {
       const [method, target] = line.split(' ') as [string, string]
       const opened = await open(method, {}, target)
@@ -102,7 +114,7 @@ export const FORM_CASES: ExchangeCases = {
     expect(service.accepted).toBe(LINES.length)
   },
 
-  'a response with one reading is mended': async ({ open, sockets }) => {
+  'a malformed but unambiguous response is normalized': async ({ open, sockets }) => {
     for (const [name, response] of MENDED) {
       const opened = await open('GET')
       const seen = await responds(opened, response)
@@ -114,7 +126,7 @@ export const FORM_CASES: ExchangeCases = {
     expect(sockets).toHaveLength(1)
   },
 
-  'a response with two readings, or with none, is a 502': async ({ open, sockets }) => {
+  'an ambiguous or unparsable response causes a 502': async ({ open, sockets }) => {
     for (const [name, response] of REFUSED) {
       const { client, peer } = await open('GET')
       peer.send(response)
@@ -124,7 +136,7 @@ export const FORM_CASES: ExchangeCases = {
     expect(sockets).toHaveLength(1)
   },
 
-  'a 304 and a 101 may have lines that end with LF': async ({ open, protocol }) => {
+  '304 and 101 responses may use bare LF line endings': async ({ open, protocol }) => {
     const cached = await open('GET')
     cached.peer.send('HTTP/1.1 304 Not Modified\nContent-Length: 2\nContent-Length: 2\n\n')
     const { status, headers } = await cached.client.response()
@@ -135,7 +147,7 @@ export const FORM_CASES: ExchangeCases = {
     expect(await client.take(6)).toBe('\r\n\r\nhi')
   },
 
-  'trailers of a response that belong into the head are dropped': async ({ open, sockets }) => {
+  'header-only fields are dropped from response trailers': async ({ open, sockets }) => {
     const start = `${CHUNKED}${chunk('a')}0\r\n`
     const dropped = Object.entries({ ...FRAMING_FIELDS, ...HEAD_FIELDS })
       .map(([name, value]) => `${name}: ${value}\r\n`)
@@ -154,7 +166,7 @@ export const FORM_CASES: ExchangeCases = {
     expect(sockets).toHaveLength(1)
   },
 
-  'trailers of a request that belong into the head, or to Piko, are dropped': async (scene) => {
+  'header-only and x-piko fields are dropped from request trailers': async (scene) => {
     const client = scene.send('POST')
     client.sender.write('a')
     client.sender.end({
@@ -173,7 +185,7 @@ export const FORM_CASES: ExchangeCases = {
     expect((await responds({ client, peer }, EMPTY)).status).toBe(200)
   },
 
-  'a 204 loses Content-Length': async ({ open, sockets }) => {
+  'Content-Length is removed from a 204': async ({ open, sockets }) => {
     for (const length of [0, 5]) {
       const response = `HTTP/1.1 204 No Content\r\nContent-Length: ${length}\r\nX: y\r\n\r\n`
       const { status, headers } = await responds(await open('GET'), response)
@@ -183,7 +195,7 @@ export const FORM_CASES: ExchangeCases = {
     expect(sockets).toHaveLength(1)
   },
 
-  'an informational response loses Content-Length, and a 304 keeps it': async ({ open }) => {
+  'Content-Length is removed from a 1xx response but kept on a 304': async ({ open }) => {
     const { client, peer } = await open('GET')
     const hints = 'HTTP/1.1 103 Early Hints\r\nContent-Length: 5\r\nLink: x\r\n\r\n'
     peer.send(`${hints}HTTP/1.1 304 Not Modified\r\nContent-Length: 5\r\n\r\n`)
@@ -192,7 +204,7 @@ export const FORM_CASES: ExchangeCases = {
     expect((await client.response()).headers['content-length']).toBe('5')
   },
 
-  'a 101 loses Content-Length': async ({ open, protocol }) => {
+  'Content-Length is removed from a 101': async ({ open, protocol }) => {
     const { client, peer } = await open(WEBSOCKET)
     peer.send(`${SWITCH}Content-Length: 5\r\n\r\nhi`)
     const { status, headers } = await client.head()

@@ -25,7 +25,7 @@ export function forwardsAs(...values: readonly string[]): ExchangeCase {
 
 /** Methods, statuses, fields and their limits. */
 export const HEAD_CASES: ExchangeCases = {
-  'every method reaches the service as it is': async ({ open }) => {
+  'every method reaches the service unchanged': async ({ open }) => {
     for (const method of METHODS.filter((name) => name !== 'CONNECT')) {
       const opened = await open(method)
       expect(opened.start).toBe(`${method} / HTTP/1.1`)
@@ -33,7 +33,7 @@ export const HEAD_CASES: ExchangeCases = {
     }
   },
 
-  'a request and its response pass with their fields': async ({ open }) => {
+  'request and response headers are forwarded': async ({ open }) => {
     const opened = await open('GET', { cookie: ['x=1', 'y=2'] }, '/a?b=c')
     expect(opened.start).toBe('GET /a?b=c HTTP/1.1')
     const names = ['host', 'cookie', 'x-forwarded-proto', 'x-forwarded-for']
@@ -54,7 +54,7 @@ export const HEAD_CASES: ExchangeCases = {
     }
   },
 
-  'a status above 599 passes with its body': async ({ open }) => {
+  'a status above 599 is forwarded with its body': async ({ open }) => {
     for (const status of [600, 999]) {
       const seen = await responds(await open('GET'), `HTTP/1.1 ${status} X\r\n\r\nhi`)
       expect(seen).toMatchObject({ ending: 'whole', body: 'hi' })
@@ -62,7 +62,7 @@ export const HEAD_CASES: ExchangeCases = {
     }
   },
 
-  'fields for Piko and for proxies do not reach the service': async ({ open }) => {
+  'headers meant for Piko or for proxies do not reach the service': async ({ open }) => {
     const opened = await open('GET', {
       'X-Piko-Forward': 'true',
       'x-piko-authorization': 'Bearer t',
@@ -79,16 +79,16 @@ export const HEAD_CASES: ExchangeCases = {
     expect((await responds(opened, EMPTY)).status).toBe(200)
   },
 
-  'claims of a client about itself are replaced': forwardsAs('127.0.0.1', 'a.example', 'http'),
+  'spoofed X-Forwarded-* headers are replaced': forwardsAs('127.0.0.1', 'a.example', 'http'),
 
-  'a response loses the fields of its connection': async ({ open }) => {
+  'hop-by-hop headers are removed from a response': async ({ open }) => {
     const fields = 'Connection: x-own\r\nX-Own: 1\r\nKeep-Alive: timeout=1\r\nX-Stays: 1\r\n'
     const { headers } = await responds(await open('GET'), `${OK}${fields}\r\n`)
     expect([headers['x-own'], headers['x-stays']]).toEqual([undefined, '1'])
     expect(headers['keep-alive']).not.toBe('timeout=1')
   },
 
-  'bytes above ASCII in fields pass both ways': async ({ open }) => {
+  'non-ASCII bytes in headers are forwarded in both directions': async ({ open }) => {
     const value = 'caf\xe9 \x80\xff'
     const opened = await open('GET', { 'x-text': value })
     expect(lineValue(opened.lines, 'x-text')).toBe(value)
@@ -96,7 +96,7 @@ export const HEAD_CASES: ExchangeCases = {
     expect(headers['x-text']).toBe(value)
   },
 
-  'a request head up to the limit passes': async ({ open, protocol }) => {
+  'request headers up to the size limit are forwarded': async ({ open, protocol }) => {
     // HTTP/2 counts 32 more bytes for each field (RFC 9113 §6.5.2).
     const large = 'v'.repeat(HEAD_BYTES_MAX - (protocol === 'HTTP/2' ? 300 : 100))
     const opened = await open('GET', { x: large })
@@ -104,13 +104,13 @@ export const HEAD_CASES: ExchangeCases = {
     expect((await responds(opened, EMPTY)).status).toBe(200)
   },
 
-  'a request with one field more than the limit is a 431': async ({ get, service, protocol }) => {
+  'a request with one header too many gets a 431': async ({ get, service, protocol }) => {
     // The client adds the host and the endpoint, and in HTTP/1.1 Connection.
     const { status } = await get(fieldsOf(991 - (protocol === 'HTTP/2' ? 2 : 3)))
     expect([status, service.accepted]).toEqual([431, 0])
   },
 
-  'a request with too large a head or too many fields is a 431': async (scene) => {
+  'a request with oversized or too many headers gets a 431': async (scene) => {
     const large = 'v'.repeat(HEAD_BYTES_MAX / 2)
     for (const headers of [{ x: large, y: large }, fieldsOf(2_000)]) {
       const client = scene.send('GET', headers)
@@ -119,7 +119,9 @@ export const HEAD_CASES: ExchangeCases = {
     expect(scene.service.accepted).toBe(0)
   },
 
-  'a response head up to the limit passes, and one above it is a 502': async ({ open }) => {
+  'response headers are forwarded up to the size limit, and cause a 502 above it': async ({
+    open,
+  }) => {
     const large = 'v'.repeat(HEAD_BYTES_MAX - 200)
     const { status, headers } = await responds(await open('GET'), `${OK}X: ${large}\r\n\r\n`)
     expect([status, headers['x']]).toEqual([200, large])
@@ -127,7 +129,7 @@ export const HEAD_CASES: ExchangeCases = {
     expect((await responds(await open('GET'), tooLarge)).status).toBe(502)
   },
 
-  'informational responses pass in front of the response': async ({ open }) => {
+  '1xx responses are forwarded before the final response': async ({ open }) => {
     const { client, peer } = await open('GET')
     peer.send('HTTP/1.1 102 Processing\r\n\r\n')
     expect((await client.head()).status).toBe(102)
@@ -138,7 +140,7 @@ export const HEAD_CASES: ExchangeCases = {
     expect(await client.response()).toMatchObject({ status: 200, body: 'hi' })
   },
 
-  'hundreds of fields pass both ways': async ({ open }) => {
+  'hundreds of headers are forwarded in both directions': async ({ open }) => {
     const opened = await open('GET', fieldsOf(900))
     expect(opened.lines.filter((line) => /^x-\d+: y$/i.test(line))).toHaveLength(900)
     const { status, headers } = await responds(opened, responseWith(2_100))
@@ -146,7 +148,7 @@ export const HEAD_CASES: ExchangeCases = {
     expect(numbered(2_100).filter((name) => headers[name] !== 'y')).toEqual([])
   },
 
-  'a response with too many fields is a 502, and the agent logs why': async (scene) => {
+  'a response with too many headers causes a 502, and the agent logs why': async (scene) => {
     const { log } = await scene.serve(scene.service)
     expect((await responds(await scene.open('GET'), responseWith(10_001))).status).toBe(502)
     expect((await log.entry('service failed', () => true))['reason']).toMatch(/fields/)

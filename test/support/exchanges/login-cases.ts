@@ -61,7 +61,7 @@ export function loginIs(binding: Binding, ...sets: readonly SentFields[]): Excha
 
 /** Logins that belong to a TCP connection, NTLM's and Negotiate's, never reach another client. */
 export const LOGIN_CASES: ExchangeCases = {
-  'a login serves no other connection than its own': async (scene) => {
+  'an NTLM or Negotiate login applies only to its own connection': async (scene) => {
     const service = await NtlmService.start()
     // Two agents, so that pinning to the node alone would not do.
     const agents = [await scene.serve(service), await scene.serve(service)]
@@ -71,7 +71,7 @@ export const LOGIN_CASES: ExchangeCases = {
     expect(JSON.stringify([service.fields, logs])).not.toMatch(/x-piko-connection/i)
   },
 
-  'clients that log in at once through several agents and nodes are kept apart': async (scene) => {
+  'concurrent logins through several agents and nodes stay isolated': async (scene) => {
     const service = await NtlmService.start()
     for (let i = 0; i < 2; i++) await scene.serve(service)
     const users = Array.from({ length: 16 }, async (_, i) => {
@@ -84,7 +84,7 @@ export const LOGIN_CASES: ExchangeCases = {
     await Promise.all(users)
   },
 
-  'a client gets nothing of a login that is kept for a client of HTTP/1.1': async (scene) => {
+  'the pinned login of an HTTP/1.1 client never leaks to another client': async (scene) => {
     await scene.serve(await NtlmService.start())
     const alice = await scene.connect(scene.node, 'HTTP/1.1')
     expect(await logIn(alice, 'alice')).toBe('200 user=alice')
@@ -93,18 +93,18 @@ export const LOGIN_CASES: ExchangeCases = {
     expect(await ask(alice)).toBe('200 user=alice')
   },
 
-  'a login through another proxy is not kept': loginIs(
+  'a login through another proxy is not pinned': loginIs(
     'unbound',
     VIA,
     { 'x-forwarded-for': '192.0.2.1' },
     { forwarded: 'for=192.0.2.1' },
   ),
 
-  'a client cannot name the connection of another': loginIs('bound', {
+  'a client cannot spoof x-piko-connection-id': loginIs('bound', {
     'x-piko-connection-id': '0'.repeat(32),
   }),
 
-  'a TCP agent and an SDK listener have a connection for each request': async (scene) => {
+  'TCP agents and SDK listeners use a new connection for each request': async (scene) => {
     const { owner, other } = scene
     const service = await NtlmService.start()
     const endpointId = randomUUID()
@@ -119,7 +119,7 @@ export const LOGIN_CASES: ExchangeCases = {
     expect(service.fields.join()).not.toMatch(/x-piko-connection/i)
   },
 
-  'an agent that does not keep logins apart gets none': async ({ owner, other, get, send }) => {
+  'an agent that cannot isolate logins is never sent one': async ({ owner, other, get, send }) => {
     const prefix = randomUUID()
     const endpointId = `${prefix}0`
     // It announces nothing, like agents of the Go Piko.

@@ -13,7 +13,7 @@ const newPath = () => `/${randomUUID()}`
 async function lineOf({ log }: { log: LogWatch }, path: string) {
   const fits = ({ request }: { request?: unknown }) => (request as { path: string }).path === path
   const line = await log.entry('request', fits)
-  expect(log.injectHeaders('request').filter(fits)).toHaveLength(1)
+  expect(log.fieldsOf('request').filter(fits)).toHaveLength(1)
   return line
 }
 
@@ -32,7 +32,7 @@ const PROTOS = { 'HTTP/1.1': 'HTTP/1.1', 'HTTP/2': 'HTTP/2.0' } as const
 
 /** The access log and the metrics of requests. */
 export const RECORD_CASES: ExchangeCases = {
-  'the access log has a line per request, without secrets': async (scene) => {
+  'the access log has one line per request and contains no secrets': async (scene) => {
     const path = newPath()
     await responds(await scene.open('GET', { cookie: 's3cret' }, `${path}?token=s3cret`), EMPTY)
     for (const program of [scene.node, scene.agent]) {
@@ -43,7 +43,7 @@ export const RECORD_CASES: ExchangeCases = {
     expect(JSON.stringify(await lineOf(scene.node, path))).toContain(PROTOS[scene.protocol])
   },
 
-  'the metrics count a request': async (scene) => {
+  'a request is counted in the metrics': async (scene) => {
     const before = await metricsOf(scene)
     const opened = await scene.open('GET')
     expect(await metricOf(scene.node, 'piko_proxy_requests_in_flight')).toBe(1)
@@ -61,7 +61,7 @@ export const RECORD_CASES: ExchangeCases = {
     }
   },
 
-  'a client that leaves before its response begins is counted as 499': async (scene) => {
+  'a client abort before the response starts is counted as 499': async (scene) => {
     const [path, before] = [newPath(), await metricsOf(scene)]
     const { client } = await scene.open('GET', {}, path)
     client.sender.cancel()
@@ -72,7 +72,7 @@ export const RECORD_CASES: ExchangeCases = {
     expect((await metricsOf(scene))(line)).toBe(before(line) + 1)
   },
 
-  'a client that leaves before its WebSocket is open is logged as 499': async (scene) => {
+  'a client abort before the WebSocket opens is logged as 499': async (scene) => {
     const path = newPath()
     const { client, peer } = await scene.open(WEBSOCKET, {}, path)
     client.sender.cancel()
@@ -81,7 +81,10 @@ export const RECORD_CASES: ExchangeCases = {
     await idle(scene)
   },
 
-  'a client that leaves during its response is logged with its status': async ({ open, node }) => {
+  'a client abort during the response is logged with the response status': async ({
+    open,
+    node,
+  }) => {
     const path = newPath()
     const { client, peer } = await open('GET', {}, path)
     peer.send('HTTP/1.1 201 Created\r\nContent-Length: 10\r\n\r\nabc')
@@ -90,7 +93,7 @@ export const RECORD_CASES: ExchangeCases = {
     expect(await lineOf(node, path)).toMatchObject(logged(201, 'client closed'))
   },
 
-  'the log says why a response was refused': async ({ open, node, agent }) => {
+  'the access log says why a response was rejected': async ({ open, node, agent }) => {
     const path = newPath()
     await responds(await open('GET', {}, path), 'no HTTP\r\n\r\n')
     const reason = /^upstream unreachable: response of .* refused: the HTTP version/
@@ -98,7 +101,7 @@ export const RECORD_CASES: ExchangeCases = {
     expect(await lineOf(agent, path)).toMatchObject(logged(502, /the HTTP version/))
   },
 
-  'the log says why a response broke off': async ({ open, node, place }) => {
+  'the access log says why a response was truncated': async ({ open, node, place }) => {
     const path = newPath()
     const { client, peer } = await open('GET', {}, path)
     peer.send('HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nabc')

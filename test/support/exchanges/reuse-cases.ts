@@ -58,13 +58,13 @@ const LAST_RESPONSES = [
 
 /** Connections to a service: when they are kept, and when a request is sent again. */
 export const REUSE_CASES: ExchangeCases = {
-  'one connection to the service serves request after request': async (scene) => {
+  'consecutive requests reuse one connection to the service': async (scene) => {
     const peer = await keptConnection(scene)
     for (let i = 0; i < 20; i++) await servesNext(scene, peer)
     expect([scene.service.accepted, scene.sockets.length]).toEqual([1, 1])
   },
 
-  'a connection is kept behind irregular fields that leave the framing clear': async (scene) => {
+  'a connection is reused after irregular headers if the framing is clear': async (scene) => {
     const peer = await keptConnection(scene)
     for (const field of ['A : b\r\n c', 'Content-Length: 2', 'A: b']) {
       await servesNext(scene, peer, `HTTP/1.1 200 OK\r\n${field}\r\nContent-Length: 2\r\n\r\nhi`)
@@ -72,7 +72,7 @@ export const REUSE_CASES: ExchangeCases = {
     expect(scene.service.accepted).toBe(1)
   },
 
-  'bytes behind the last response of a connection never become another one': async (scene) => {
+  'bytes after the last response on a connection never become a response': async (scene) => {
     for (const [response, body] of LAST_RESPONSES) {
       const { client, peer } = await scene.open('GET')
       peer.send(response)
@@ -86,7 +86,7 @@ export const REUSE_CASES: ExchangeCases = {
     expect([scene.service.accepted, scene.sockets.length]).toEqual([2 * LAST_RESPONSES.length, 1])
   },
 
-  'a GET that meets the end of a kept connection is sent again on a new one': async (scene) => {
+  'a GET is retried on a new connection if the reused one closes': async (scene) => {
     let peer = await keptConnection(scene)
     for (const leave of LEAVES) {
       const client = scene.send('GET', {}, '/again')
@@ -102,6 +102,6 @@ export const REUSE_CASES: ExchangeCases = {
     expect(scene.service.accepted).toBe(1 + LEAVES.length)
   },
 
-  'a POST is never sent twice': isSentOnce('POST'),
-  'a PATCH is never sent twice': isSentOnce('PATCH'),
+  'a POST is never retried': isSentOnce('POST'),
+  'a PATCH is never retried': isSentOnce('PATCH'),
 }

@@ -12,9 +12,7 @@ const named = async (name: string) => startService((_request, response) => void 
 
 /** The upstream that a request goes to, and the error response when there is none. */
 export const ROUTING_CASES: ExchangeCases = {
-  'a request finds its endpoint by a field, or by the first label of its host': async ({
-    open,
-  }) => {
+  'a request is routed by its endpoint header or the first label of its host': async ({ open }) => {
     for (const fields of [
       to('other.b', ENDPOINT),
       to('127.0.0.1', ENDPOINT),
@@ -28,7 +26,7 @@ export const ROUTING_CASES: ExchangeCases = {
     }
   },
 
-  'a request that names no endpoint is a 400': async ({ get, service }) => {
+  'a request without an endpoint id gets a 400': async ({ get, service }) => {
     for (const fields of [
       to('localhost'),
       to('127.0.0.1:8000'),
@@ -44,7 +42,7 @@ export const ROUTING_CASES: ExchangeCases = {
     expect(service.accepted).toBe(0)
   },
 
-  'a request for an unknown endpoint is a 502': async ({ get, service }) => {
+  'a request for an unknown endpoint gets a 502': async ({ get, service }) => {
     const none = errorResponse(502, 'no available upstreams')
     for (const fields of [
       to('unknown.b'),
@@ -57,14 +55,14 @@ export const ROUTING_CASES: ExchangeCases = {
     expect(service.accepted).toBe(0)
   },
 
-  'upstreams of an endpoint take turns': async ({ serve, get }) => {
+  'requests are balanced round-robin across upstreams': async ({ serve, get }) => {
     for (const name of ['a', 'b']) await serve(await named(name))
     let names = ''
     for (let i = 0; i < 6; i++) names += (await get()).body
     expect(['ababab', 'bababa']).toContain(names)
   },
 
-  'a leaving agent gets no new requests, and finishes those that it has': async (scene) => {
+  'a draining agent gets no new requests and completes those in flight': async (scene) => {
     let finish: (() => void) | undefined
     const service = await startService(({ url }, response) => {
       response.flushHeaders()
@@ -85,7 +83,7 @@ export const ROUTING_CASES: ExchangeCases = {
 }
 
 export const UNUSUAL_ENDPOINT_CASES: ExchangeCases = {
-  'any text is an endpoint id': async ({ open }) => {
+  'endpoint ids with unusual names and characters are routed': async ({ open }) => {
     for (const id of UNUSUAL_ENDPOINTS) {
       const opened = await open('GET', to('a', Buffer.from(id).toString('latin1')))
       expect((await responds(opened, ok('here'))).body).toBe('here')
@@ -94,7 +92,7 @@ export const UNUSUAL_ENDPOINT_CASES: ExchangeCases = {
 }
 
 export const LEAVING_NODE_CASES: ExchangeCases = {
-  'the node is not ready, and finishes its requests': async ({ open, node }) => {
+  'the node reports not ready and completes in-flight requests': async ({ open, node }) => {
     const opened = await open('GET')
     void node.stop()
     expect(await adminPage(node, '/ready')).toEqual({ status: 503, text: '' })

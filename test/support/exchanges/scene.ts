@@ -13,11 +13,11 @@ import { eventually } from '../eventually.ts'
 /**
  * The way of a request to the service:
  *
- *     own node      client ──────────▶ owner ─▶ agent ────▶ service
+ *     local node    client ──────────▶ owner ─▶ agent ────▶ service
  *     relayed       client ─▶ other ─▶ owner ─▶ agent ────▶ service
  *     SDK listener  client ──────────▶ owner ─▶ listener ─▶ service
  */
-export type Place = 'own node' | 'relayed' | 'SDK listener'
+export type Place = 'local node' | 'relayed' | 'SDK listener'
 
 const SDK_ENDPOINT = 'sdk'
 
@@ -97,7 +97,7 @@ export async function startScene(
     own.upstreams += 1
     const agent = await start(owner.addresses.upstream, target, { endpointId, flags })
     const isOwn = (fields: LogFields) => fields['endpoint-id'] === endpointId
-    const connected = () => owner.log.injectHeaders('upstream connected').filter(isOwn).length
+    const connected = () => owner.log.fieldsOf('upstream connected').filter(isOwn).length
     await owner.log.entry(
       'upstream connected',
       (fields) => isOwn(fields) && connected() === own.upstreams,

@@ -11,7 +11,7 @@ const TIMEOUT = errorResponse(504, 'upstream timeout')
 
 /** For nodes with a short `proxy.timeout`. */
 export const NODE_TIMEOUT_CASES: ExchangeCases = {
-  'a service that begins no response in time is a 504': async ({ get, service }) => {
+  'a service that exceeds proxy.timeout causes a 504': async ({ get, service }) => {
     expect(await get()).toMatchObject(TIMEOUT)
     await service.ended()
   },
@@ -27,7 +27,7 @@ export const NODE_TIMEOUT_CASES: ExchangeCases = {
 
 /** For nodes with a short `proxy.http.read_timeout`. */
 export const READ_TIMEOUT_CASES: ExchangeCases = {
-  'a client that stops in the middle of its body gets a 408': async ({ send }) => {
+  'a client that stalls in the middle of its body gets a 408': async ({ send }) => {
     const client = send('POST', { 'content-length': '10' })
     client.sender.write('half')
     expect((await client.response()).status).toBe(408)
@@ -35,7 +35,7 @@ export const READ_TIMEOUT_CASES: ExchangeCases = {
 }
 
 export const AGENT_TIMEOUT_CASES: ExchangeCases = {
-  'a service that begins no response in the time of its agent is a 504': async ({ serve, get }) => {
+  'a service that exceeds the agent timeout causes a 504': async ({ serve, get }) => {
     const service = await RawService.start()
     onTestFinished(async () => service.close())
     await serve(service, ['--timeout', SHORT])

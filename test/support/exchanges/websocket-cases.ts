@@ -59,7 +59,7 @@ async function switched({ open }: Scene) {
 
 /** WebSockets: bytes both ways, untouched, with an end for each way. */
 export const WEBSOCKET_CASES: ExchangeCases = {
-  'a hundred messages and a close code pass, beside other requests': async (scene) => {
+  'a WebSocket carries 100 messages and a close code alongside other requests': async (scene) => {
     await scene.serve(
       withEcho(await startService((_request, response) => void response.end('page'))),
     )
@@ -71,7 +71,7 @@ export const WEBSOCKET_CASES: ExchangeCases = {
     expect(await client.rest()).toMatchObject({ ending: 'whole', body: '' })
   },
 
-  'each side gets a handshake of its own protocol, with the fields of the other': async (scene) => {
+  'the WebSocket handshake is translated between protocols with its headers': async (scene) => {
     const fields = { 'sec-websocket-protocol': 'chat', 'x-own': '1' }
     const { client, peer, start, lines } = await scene.open(WEBSOCKET, fields, '/chat')
     expect(start).toBe('GET /chat HTTP/1.1')
@@ -95,14 +95,14 @@ export const WEBSOCKET_CASES: ExchangeCases = {
     expect(Object.fromEntries(Object.entries(headers))).toEqual({ ...fields, ...ofProtocol })
   },
 
-  'bytes right behind the handshake are not lost, in either direction': async ({ open }) => {
+  'bytes sent right after the handshake are not lost in either direction': async ({ open }) => {
     const { client, peer } = await open(WEBSOCKET)
     client.sender.write('early up')
     peer.send(`${SWITCH}\r\nearly down`)
     expect([await client.take(10), await peer.until('up')]).toEqual(['early down', 'early up'])
   },
 
-  'early bytes are no request to a service that does not switch': async (scene) => {
+  'early data cannot smuggle a request if the service declines the upgrade': async (scene) => {
     const { client, peer } = await scene.open(WEBSOCKET)
     client.sender.write('GET /smuggled HTTP/1.1\r\nHost: a.example\r\n\r\n')
     // The bytes could have reached the service in the time of another request.
@@ -113,7 +113,7 @@ export const WEBSOCKET_CASES: ExchangeCases = {
     expect([await peer.rest(), scene.service.accepted]).toEqual(['', 2])
   },
 
-  'a client may end its direction and go on reading': async (scene) => {
+  'a WebSocket client can half-close and keep reading': async (scene) => {
     const { client, peer } = await switched(scene)
     client.sender.write('last of the client')
     client.sender.end()
@@ -124,7 +124,7 @@ export const WEBSOCKET_CASES: ExchangeCases = {
     expect(await client.rest()).toMatchObject({ ending: 'whole', body: 'still talking' })
   },
 
-  'a reset on one side is a reset on the other': async (scene) => {
+  'a reset on either side of a WebSocket reaches the other side': async (scene) => {
     const first = await switched(scene)
     first.client.sender.cancel()
     expect([await first.peer.ending(), first.peer.pending]).toEqual(['reset', ''])
@@ -133,7 +133,7 @@ export const WEBSOCKET_CASES: ExchangeCases = {
     expect(await breaksOff(scene, second.client)).toBe('')
   },
 
-  'a service may refuse to switch, however its body is framed': async (scene) => {
+  'a service can reject an upgrade, regardless of the response framing': async (scene) => {
     for (const [rest, body] of [
       ['Content-Length: 0\r\n\r\n', ''],
       ['Content-Length: 2\r\n\r\nno', 'no'],
@@ -148,14 +148,14 @@ export const WEBSOCKET_CASES: ExchangeCases = {
     await idle(scene)
   },
 
-  'a refused client that never ends its side is not in flight': async (scene) => {
+  'a rejected upgrade is not in flight, even if the client never closes': async (scene) => {
     const { client, peer } = await scene.open(WEBSOCKET)
     peer.send('HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n')
     expect((await client.response()).status).toBe(403)
     await idle(scene)
   },
 
-  'a WebSocket to a service that is not there is a 502': async ({ serve, send }) => {
+  'a WebSocket to an unreachable service gets a 502': async ({ serve, send }) => {
     await serve(NO_SERVICE)
     expect(await send(WEBSOCKET).response()).toMatchObject(UNREACHABLE)
   },

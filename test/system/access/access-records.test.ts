@@ -71,7 +71,7 @@ test('explainAccess lists the access rules that apply to a URL, and whom they al
       { endpoint: 'grafana', ...forward, claims: { groups: ['ops', 'dev'] }, rate: '5/s' },
     ],
   })
-  const staff = 'callers whom the forward server accepts, with groups ops or dev, up to 5/s'
+  const staff = 'callers accepted by the forward auth server, with groups ops or dev, up to 5/s'
   for (const [query, applied, admits] of [
     [{ url: 'https://graphs.example.com:8443/health?a' }, [1], 'everybody'],
     [{ url: 'https://Grafana.piko.example.com' }, [2], staff],
@@ -116,7 +116,7 @@ test('an invalid stored access rule denies all requests to its endpoints, and is
     { name: 'old', admits: 'nobody', invalid: expect.stringContaining('no list') },
   ])
   const listed = await runPiko(`status access --output table ${atNode(node)}`)
-  expect(listed.stdout).toContain('because it is invalid')
+  expect(listed.stdout).toContain('because the rule is invalid')
   const doctor = await runPiko(`server doctor ${atNode(node)}`)
   expect([doctor.code, doctor.stdout]).toEqual([1, expect.stringContaining('old is invalid')])
   const body = { endpoint: ENDPOINT, allow: ['public'] }

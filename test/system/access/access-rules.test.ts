@@ -241,7 +241,7 @@ test('the access log records the caller and MCP method, and revoking the caller 
   await status('/', { ...ann, 'mcp-method': 'tools/call', 'mcp-name': 'search' })
   await status('/', await bearer({ sub: 'bob' }))
   await node.log.logged('request', 2)
-  expect(node.log.injectHeaders('request')).toMatchObject([
+  expect(node.log.fieldsOf('request')).toMatchObject([
     { request: { status: 200, caller: 'ann', mcp_method: 'tools/call', mcp_name: 'search' } },
     { request: { status: 403, caller: 'bob' } },
   ])

@@ -59,7 +59,7 @@ describe.each([
     expect(await answerTo(node, 'everything', { path: '/metrics' })).toBe(READ_REQUIRED)
     expect(await answerTo(node, 'read')).toBe('200')
     expect(await answerTo(node, 'write')).toBe('200')
-    expect(node.log.injectHeaders(WARNING)).toEqual([{ 'shared-with': name }])
+    expect(node.log.fieldsOf(WARNING)).toEqual([{ 'shared-with': name }])
     expect((await knock(node.addresses.admin, { path: '/health' })).status).toBe(200)
   })
 })
@@ -129,7 +129,7 @@ async function status(node: RunningServer, token: readonly string[]): Promise<st
 test('piko status explains a missing token or a missing admin scope', async () => {
   const node = await startServer([HMAC('admin'), HMAC('upstream')])
   expect(await status(node, [])).toContain(
-    '401 (missing authorization; set PIKO_ADMIN_TOKEN, or give a token with --token-file)',
+    '401 (missing authorization; set PIKO_ADMIN_TOKEN, or pass a token with --token-file)',
   )
   expect(await status(node, ['--token', tokens.endpoints])).toContain(
     '403 (admin scope required: piko.admin must be read or write)',

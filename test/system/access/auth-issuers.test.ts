@@ -80,7 +80,7 @@ test("an issuer's tokens get their permissions only from mappings, and static ke
     'another audience': one.sign({ aud: 'vault' }),
     'no audience': one.sign({ aud: undefined }),
     'no expiry': one.sign({ exp: undefined }),
-    'the key of the other issuer': one.sign({ iss: two.settings.issuer }),
+    'the wrong issuer for the key': one.sign({ iss: two.settings.issuer }),
     'an issuer that is not listed': stranger.sign(),
   }
   for (const [what, token] of Object.entries(refused)) {
@@ -129,16 +129,16 @@ test("an issuer's token_file is reread for each fetch, and its token is not sent
 })
 
 test.each([
-  [{ issuer: 'https://other.example.com' }, 'the metadata is of another issuer'],
-  [{ jwks_uri: 'http://127.0.0.1:1/keys' }, 'is not https'],
-  [{ jwks_uri: 'file:///keys.json' }, 'is not https'],
+  [{ issuer: 'https://other.example.com' }, 'issuer mismatch in the discovery metadata'],
+  [{ jwks_uri: 'http://127.0.0.1:1/keys' }, 'must use https'],
+  [{ jwks_uri: 'file:///keys.json' }, 'must use https'],
   [{ jwks_uri: 17 }, 'has no jwks_uri'],
 ])('no keys are loaded from issuer metadata with %j', async (change, reason) => {
   const { settings, metadata, sign } = await startIssuer()
   Object.assign(metadata, change)
   const node = await startServer([], onAllPorts({ issuers: [settings] }))
   expect(await listenStatus(node, await sign())).toBe(503)
-  expect(node.log.injectHeaders('key set not loaded')[0]?.reason).toContain(reason)
+  expect(node.log.fieldsOf('key set not loaded')[0]?.reason).toContain(reason)
 })
 
 test("symmetric and private keys in an issuer's JWKS are not used to verify tokens", async () => {

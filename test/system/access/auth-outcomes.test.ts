@@ -60,24 +60,28 @@ function unsigned(): Fields {
 }
 
 const OUTCOMES: readonly (readonly [string, MakeFields, Expected])[] = [
-  ['nothing', () => ({}), everywhere('missing authorization')],
-  ['a scheme alone', () => ({ authorization: 'Bearer' }), everywhere('invalid authorization')],
+  ['no credentials', () => ({}), everywhere('missing authorization')],
+  [
+    'a scheme without a token',
+    () => ({ authorization: 'Bearer' }),
+    everywhere('invalid authorization'),
+  ],
   ['another scheme', () => ({ authorization: 'Basic YTpi' }), everywhere('unsupported auth type')],
   [
     'the scheme in lower case',
     async (key) => ({ authorization: `bearer ${await signToken(key, goodClaims())}` }),
     everywhere('unsupported auth type'),
   ],
-  ['a token that is none', () => bearer('a.b.c'), everywhere('invalid token')],
+  ['a malformed token', () => bearer('a.b.c'), everywhere('invalid token')],
   ['a token that is too long', () => bearer('a'.repeat(10_000)), everywhere('invalid token')],
   ['an unsigned token', unsigned, everywhere('invalid token')],
   [
-    'a token of a stranger',
+    'a token signed with an unknown key',
     async ({ algorithm }) => bearer(await signToken(makeSigningKey(algorithm), goodClaims())),
     everywhere('invalid token'),
   ],
   [
-    'a changed token',
+    'a tampered token',
     async (key) => {
       const [head, , signature] = (await signToken(key, goodClaims())).split('.')
       const [, body] = (await signToken(key, goodClaims({ sub: 'root' }))).split('.')
@@ -91,7 +95,7 @@ const OUTCOMES: readonly (readonly [string, MakeFields, Expected])[] = [
     everywhere('expired token'),
   ],
   [
-    'a token of tomorrow',
+    'a token that is not valid yet',
     withClaims(() => goodClaims({ nbf: secondsFromNow(60) })),
     everywhere('invalid token'),
   ],
@@ -101,21 +105,25 @@ const OUTCOMES: readonly (readonly [string, MakeFields, Expected])[] = [
     everywhere('invalid token'),
   ],
   [
-    'a token of another issuer',
+    'a token from another issuer',
     withClaims(() => goodClaims({ iss: 'b' })),
     everywhere('invalid token'),
   ],
-  ['claims of a wrong form', withPiko({ endpoints: ENDPOINT }), everywhere('invalid token')],
-  ['piko that is a list', withPiko([ENDPOINT]), everywhere('invalid token')],
-  ['a good token', withPiko(undefined), IN],
-  ['a token without an end', withClaims(() => ({ aud: [AUDIENCE, 'b'], iss: ISSUER })), IN],
   [
-    'a good token in Piko’s own field',
+    'an endpoints claim that is not a list',
+    withPiko({ endpoints: ENDPOINT }),
+    everywhere('invalid token'),
+  ],
+  ['a piko claim that is a list', withPiko([ENDPOINT]), everywhere('invalid token')],
+  ['a good token', withPiko(undefined), IN],
+  ['a token without an expiry', withClaims(() => ({ aud: [AUDIENCE, 'b'], iss: ISSUER })), IN],
+  [
+    'a good token in x-piko-authorization',
     async (key) => ({ 'x-piko-authorization': `Bearer ${await signToken(key, goodClaims())}` }),
     IN,
   ],
   [
-    'a bad token in Piko’s own field beside a good one',
+    'a bad token in x-piko-authorization alongside a good one',
     async (key) => ({
       ...bearer(await signToken(key, goodClaims())),
       'x-piko-authorization': 'Bearer a.b.c',
@@ -123,7 +131,7 @@ const OUTCOMES: readonly (readonly [string, MakeFields, Expected])[] = [
     everywhere('invalid token'),
   ],
   [
-    'a good token in Piko’s own field beside one for the service',
+    'a good token in x-piko-authorization alongside one for the service',
     async (key) => ({
       authorization: 'Basic c2VydmljZQ==',
       'x-piko-authorization': `Bearer ${await signToken(key, goodClaims())}`,
@@ -139,8 +147,8 @@ const OUTCOMES: readonly (readonly [string, MakeFields, Expected])[] = [
     everywhere('unknown tenant'),
   ],
   ['a token of a tenant', withPiko({ tenant_id: 'acme' }), everywhere('unknown tenant')],
-  ['the endpoint itself', withPiko({ endpoints: ['b', ENDPOINT] }), IN],
-  ['the beginning of the endpoint', withPiko({ endpoints: ['my-*'] }), IN],
+  ['the exact endpoint id', withPiko({ endpoints: ['b', ENDPOINT] }), IN],
+  ['a matching endpoint prefix', withPiko({ endpoints: ['my-*'] }), IN],
   ['an empty list of endpoints', withPiko({ endpoints: [] }), IN],
   [
     'another endpoint',
@@ -239,11 +247,11 @@ const KINDS: readonly (readonly [string, string, FlagsOf])[] = [
   ['ES256', 'an ECDSA key', ({ verifier }) => onAllPorts('ecdsa-public-key', verifier)],
   ['ES384', 'an ECDSA key', ({ verifier }) => onAllPorts('ecdsa-public-key', verifier)],
   ['ES512', 'an ECDSA key', ({ verifier }) => onAllPorts('ecdsa-public-key', verifier)],
-  ['RS512', 'a key set in a file', keySetFlags],
-  ['ES256', 'a server of key sets', keyServerFlags],
+  ['RS512', 'a JWKS file', keySetFlags],
+  ['ES256', 'a JWKS server', keyServerFlags],
 ]
 
-const OF_SIGNATURES = /stranger|changed|unsigned|service|good/
+const OF_SIGNATURES = /unknown key|tampered|unsigned|service|good/
 
 test.each(KINDS)(
   'with %s and %s, every kind of credential gets the expected result on every port and path',

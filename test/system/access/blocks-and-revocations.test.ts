@@ -43,7 +43,7 @@ test('a blocked endpoint returns 403 on other nodes and loses its tunnel, and wo
   await expect.poll(status).toBe(200)
   const unblocked = async () => (await api.call('unblockEndpoint', { params })).status
   await expect.poll(unblocked).toBe(404)
-  expect(first.log.injectHeaders('admin action')[0]).toMatchObject({
+  expect(first.log.fieldsOf('admin action')[0]).toMatchObject({
     operation: 'blockEndpoint',
     'target-id': ENDPOINT,
     caller: 'local',
@@ -82,7 +82,7 @@ test('revoking a subject rejects its token cluster-wide and closes its tunnels, 
   const later = await signToken(key, { sub: 'device-1', iat: issuedAt + 60 })
   await startListener(urlOf(third), { token: later, tunnels: 1 })
 
-  expect(first.log.injectHeaders('admin action')[0]).toMatchObject({ 'revoked-sub': 'device-1' })
+  expect(first.log.fieldsOf('admin action')[0]).toMatchObject({ 'revoked-sub': 'device-1' })
   const params = { id: 'sub:device-1' }
   expect(await api.get('listRevocations')).toMatchObject({ revocations: [params] })
   await api.get('restoreTokens', { params })

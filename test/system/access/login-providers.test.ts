@@ -67,7 +67,7 @@ test('metadata with a mismatched issuer is rejected, and the issuer URL appears 
   const issuer = `${provider.origin}/common/v2.0`
   const node = await startNode({ login: { issuer } })
   const { status, text } = await visitor.ask(scene.url('wiki'))
-  expect([status, text.includes('another issuer'), text.includes(provider.origin)]).toEqual([
+  expect([status, text.includes('issuer does not match'), text.includes(provider.origin)]).toEqual([
     502,
     true,
     false,
@@ -75,7 +75,7 @@ test('metadata with a mismatched issuer is rejected, and the issuer URL appears 
   for (const message of ['login failed', 'key set not loaded']) {
     const { reason } = await node.log.entry(message)
     expect(reason).toContain(`expected "${issuer}", found "${provider.origin}/{tenantid}/v2.0"`)
-    expect(reason).toContain('all tenants of Entra')
+    expect(reason).toContain("Entra's multi-tenant issuer")
   }
 })
 

@@ -67,7 +67,9 @@ test('Entra: up to 200 groups work; beyond that only roles grant access, and the
   expect(await logIn('wiki', 'carol')).toEqual([200, upn, upn, 'staff'])
   groups.push('one more')
   expect(await logIn('wiki', 'carol')).toEqual([403])
-  expect((await node.log.entry('login lacks claims')).reason).toContain('where to fetch groups')
+  expect((await node.log.entry('login lacks claims')).reason).toContain(
+    'groups as distributed claims',
+  )
   expect(await logIn('grafana', 'carol')).toEqual([200, upn, upn, undefined])
   expect(provider.asked).not.toContain('/getMemberObjects')
 })

@@ -121,7 +121,7 @@ test('login: a hand-off ticket works only in the browser that started the login,
   const callback = await visitor.callbackUrl(wiki, 'alice')
   const { next: handOff } = await visitor.ask(callback)
   const other = new Visitor(scene)
-  expect((await other.ask(handOff)).text).toContain('Sign-in needs cookies')
+  expect((await other.ask(handOff)).text).toContain('Sign-in requires cookies')
   await other.ask(wiki)
   expect((await other.ask(handOff)).next).toBe(wiki)
   expect((await other.ask(wiki, {})).status).toBe(401)
@@ -357,15 +357,15 @@ const SECRET = `--cluster.secret=${'s'.repeat(32)}`
 const ADMIN = `${SECRET} ${PROVIDER.replaceAll('proxy', 'admin')}`
 
 test.each([
-  [`${PROVIDER} --proxy.public-url=https://*.example.com`, 'needs cluster.secret'],
-  [`${PROVIDER} ${SECRET}`, 'proxy.login needs url'],
+  [`${PROVIDER} --proxy.public-url=https://*.example.com`, 'requires cluster.secret'],
+  [`${PROVIDER} ${SECRET}`, 'proxy.login requires proxy.login.url'],
   [`${PROVIDER} ${SECRET} --proxy.public-url=http://*.example.com`, 'only over TLS'],
   [`${PROVIDER} ${SECRET} --proxy.login.url=http://login.example.com`, 'must begin with https://'],
   [`${PROVIDER} ${SECRET} --proxy.login.url=https://example.com/x`, 'must not have a path'],
   ['--proxy.login.issuer=http://id.example.com', 'issuer must begin with https://'],
   ['--proxy.login.client-id=piko', 'missing issuer'],
   [ADMIN, 'missing url'],
-  [`${ADMIN} --admin.login.url=https://example.com`, 'missing read or write'],
+  [`${ADMIN} --admin.login.url=https://example.com`, 'missing "read" or "write"'],
 ])('login: the flags %s are rejected with "%s"', (flags, text) => {
   expect(() => loadConfig(serverConfig, { argv: flags.split(' ') })).toThrow(text)
 })

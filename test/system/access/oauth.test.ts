@@ -425,7 +425,7 @@ test('the keys of an IdP with a private CA are loaded using proxy.login.tls', as
 
 test('an access rule that allows oauth requires proxy.login.issuer', async () => {
   const yaml = JSON.stringify({ proxy: { access: [RULE] } })
-  await expect(startServer([], yaml)).rejects.toThrow('which needs proxy.login.issuer')
+  await expect(startServer([], yaml)).rejects.toThrow('but proxy.login.issuer is not set')
 })
 
 test('an unverified email gets a 403 whose challenge has no error code', async () => {

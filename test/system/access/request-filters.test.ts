@@ -66,7 +66,7 @@ async function waitingNode(filters: RequestFilter[], settings = {}) {
   return { node, asked }
 }
 
-const PROOF = { way: 'forward' }
+const PROOF = { method: 'forward' }
 
 // The filters of these tests live in this process.
 describe.runIf(WORKERS === 1)('request filters', () => {

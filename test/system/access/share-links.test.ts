@@ -189,7 +189,9 @@ test('share links: a session requires proxy.links, and an invalid session cookie
   }
   expect((await visit(on.proxy, HOST, '/', withToken)).status).toBe(200)
   const checked = await runPiko(`config check ${settingsFile('proxy: { links: true }')}`)
-  expect(checked.stdout + checked.stderr).toContain('links: missing keys')
+  expect(checked.stdout + checked.stderr).toContain(
+    'share links are enabled, but proxy.auth has no keys',
+  )
 })
 
 test('share links: the longest allowed token fits in a cookie, and a longer one is rejected', async () => {

@@ -51,7 +51,7 @@ test('a tenant created on one node is served by every node until it is deleted',
   await api.get('putTenant', { params, body: { ...settings, limits: { connections: 5 } } })
   await expect.poll(isFull).toMatchObject([{ id: 'acme', connections: { used: 1, limit: 5 } }])
   expect(JSON.stringify(await api.get('listTenants'))).not.toContain(key.verifier)
-  expect(JSON.stringify(first.log.injectHeaders('admin action'))).not.toContain(key.verifier)
+  expect(JSON.stringify(first.log.fieldsOf('admin action'))).not.toContain(key.verifier)
 
   await api.get('deleteTenant', { params })
   expect(await failed).toMatchObject([{ message: '401: unknown tenant' }])
@@ -97,7 +97,7 @@ test('a tunnel is closed when its tenant no longer permits its host, and other t
 
   await put(['kept.acme.com'])
   expect(await failed).toMatchObject([{ message: '403: host not permitted: lost.acme.com' }])
-  expect(node.log.injectHeaders('upstream connected')).toHaveLength(2)
+  expect(node.log.fieldsOf('upstream connected')).toHaveLength(2)
   const kept = await ask(node, '/', { headers: { 'x-piko-tenant-id': 'acme' } })
   expect(await kept.text()).toBe('kept.acme.com')
 })

@@ -106,7 +106,7 @@ test("TunnelToken: renewal succeeds after the token function fails for almost ha
 test.each([
   ['the token function failed: down', () => Promise.reject(new Error('down'))],
   ['invalid token', () => 'bad'],
-  ['there is no newer one', (expiresAtMs) => String(expiresAtMs)],
+  ['no newer token is available', (expiresAtMs) => String(expiresAtMs)],
 ])('TunnelToken: the listener records why renewal failed: %s', async (obstacle, token) => {
   const pair = new Pair(60_000)
   const renewal = pair.renewWith(() => token(pair.term.expiresAtMs))

@@ -60,7 +60,7 @@ test('a renewed token must pass the same checks as at the handshake, or the tunn
   const listeners = await Promise.all(claims.map(async (later) => listenerWith(url, later)))
   for (const listener of listeners) listener.on('error', () => {})
   await node.log.logged('upstream disconnected', claims.length)
-  const reasons = node.log.injectHeaders('upstream token not renewed').map(({ reason }) => reason)
+  const reasons = node.log.fieldsOf('upstream token not renewed').map(({ reason }) => reason)
   expect(new Set(reasons)).toEqual(new Set(Object.keys(refused)))
   expect(node.log.count('upstream token renewed')).toBe(0)
 })

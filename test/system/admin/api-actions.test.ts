@@ -161,7 +161,7 @@ test('each admin action is logged with its caller, and is denied without the wri
     body: { error: 'no other node can take its tunnels' },
   })
   const about = { caller: 'ops@example.com', 'client-ip': '127.0.0.1', 'target-id': 'local' }
-  expect(n1.log.injectHeaders('admin action')).toEqual([
+  expect(n1.log.fieldsOf('admin action')).toEqual([
     { operation: 'rebalanceNode', ...about, outcome: 'done' },
     {
       operation: 'drainNode',

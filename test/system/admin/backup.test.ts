@@ -66,7 +66,7 @@ test('importing a backup restores its records on every node of a new cluster', a
   const [n1, n2] = (await startCluster(2, { flags: [SECRET] })) as [ClusterMember, ClusterMember]
   const { result, stderr } = await piko(n1, `admin import ${file}`)
   expect(result).toEqual({ ...NOTHING, restored: 3, durable: false })
-  expect(stderr).toContain('has not saved this change to a disk')
+  expect(stderr).toContain('has not saved this change to disk')
   const api = new ApiClient(n2)
   expect(await api.get('getTenant', { params: { id: 'acme' } })).toMatchObject({ keys: ['hmac'] })
   expect(await api.get('listRevocations')).toMatchObject({ revocations: [{ id: 'sub:a' }] })
@@ -94,7 +94,7 @@ test('an import keeps changes and deletions made since the backup, unless --over
 
   expect(await piko(node, `admin import ${file} --overwrite`)).toEqual({
     code: 0,
-    stderr: expect.stringMatching(/^piko: warning: .* after the backup are back;.*\n$/),
+    stderr: expect.stringMatching(/^piko: warning: .* after the backup have been restored;.*\n$/),
     result: { ...NOTHING, restored: 2, unchanged: 1, expired: 1, durable: true },
   })
   await node.stop()
@@ -112,7 +112,9 @@ test('thousands of records, maximum-size records and unknown kinds survive an im
   ]
   const node = await startServer()
   expect(await piko(node, `admin import ${await backupOf(records)}`)).toMatchObject({
-    stderr: expect.stringContaining('keeps records of kind later, but does not know it'),
+    stderr: expect.stringContaining(
+      'records of kind later, which the node stored but does not recognize',
+    ),
     result: { restored: records.length },
   })
   expect(await exported(node)).toEqual(records)
@@ -153,11 +155,13 @@ test('restoring a backup closes the tunnels of removed agents, and an older back
   await piko(node, `admin export ${before}`)
   await node.api.get('removeAgent', { params: { name: 'pump-1' } })
   await piko(node, `admin export ${after}`)
-  expect((await piko(node, `admin import ${before}`)).stderr).not.toContain('may be back')
+  expect((await piko(node, `admin import ${before}`)).stderr).not.toContain(
+    'may have been restored',
+  )
   expect(await outcomeOf(enrollAt(node.url, 'pump-1', '', stateDir))).toMatch('removed')
 
   const fresh = await startEnrollingNode()
-  expect((await piko(fresh, `admin import ${before}`)).stderr).toContain('may be back')
+  expect((await piko(fresh, `admin import ${before}`)).stderr).toContain('may have been restored')
   await listenOn('pump-1', { url: fresh.url, token: enrollAt(fresh.url, 'pump-1', '', stateDir) })
   await piko(fresh, `admin import ${after}`)
   await fresh.log.logged('upstream disconnected')
@@ -190,7 +194,7 @@ test('an export requires a passphrase of at least 12 characters that is not a fl
   const file = newFile()
   const line = `admin export ${file}`
   const refused = (text: string) => ({ code: 2, stderr: expect.stringContaining(text) })
-  expect(await piko(node, line, '')).toEqual(refused('give a passphrase'))
+  expect(await piko(node, line, '')).toEqual(refused('a passphrase is required'))
   expect(await piko(node, line, 'x'.repeat(11))).toEqual(refused('at least 12 characters'))
   expect(await piko(node, `${line} --passphrase=twelve-letters`)).toEqual(refused('--passphrase'))
   expect(existsSync(file)).toBe(false)
@@ -248,7 +252,7 @@ test('an import stops with an error at the record limit of a kind', async () => 
   const value = { id: 'c', sinceMs: 1, untilMs: 2 }
   const records = Array.from({ length: 10_001 }, (_, at) => recordOf('capture', `${at}`, { value }))
   const { code, stderr } = await piko(node, `admin import ${await backupOf(records)}`)
-  expect(stderr).toContain('(10000 of 10001 are done): the cluster has no room for another capture')
+  expect(stderr).toContain('(10000 of 10001 imported): the cluster has no room for another capture')
   expect(code).toBe(1)
 })
 

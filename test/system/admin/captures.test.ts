@@ -211,7 +211,7 @@ test('a capture keeps its requests after it expires or is stopped, until it is d
     const call = { params, body: { for: duration } }
     expect(await api.call('startCapture', call)).toMatchObject({ status: 400 })
   }
-  expect(node.log.injectHeaders('admin action')[0]).toMatchObject({
+  expect(node.log.fieldsOf('admin action')[0]).toMatchObject({
     operation: 'startCapture',
     'target-id': ENDPOINT,
     duration: '1s',

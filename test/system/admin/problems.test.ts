@@ -82,5 +82,7 @@ test('the problem list reports an unreachable node as missing, but not a node th
   await n1.log.entry('node unreachable', (fields) => fields['node-id'] === 'victim')
   const { missing_nodes: missing } = await new ApiClient(n1).get('listProblems')
   expect(missing).toMatchObject([{ id: 'victim' }])
-  expect((await runPiko(`status problems ${at(n1)}`)).stderr).toContain('node victim is missing')
+  expect((await runPiko(`status problems ${at(n1)}`)).stderr).toContain(
+    'results from node victim are missing',
+  )
 })

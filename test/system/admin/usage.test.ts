@@ -28,7 +28,7 @@ interface Counts {
 /** What the access logs of these nodes add up to. */
 function loggedBy(nodes: readonly ClusterMember[]): Counts {
   const lines = nodes.flatMap(({ log }) =>
-    log.injectHeaders('request').map(({ request }) => request as Record<string, number>),
+    log.fieldsOf('request').map(({ request }) => request as Record<string, number>),
   )
   const sum = (field: string) => lines.reduce((total, line) => total + (line[field] ?? 0), 0)
   return { requests: lines.length, received_bytes: sum('bytes_in'), sent_bytes: sum('bytes_out') }

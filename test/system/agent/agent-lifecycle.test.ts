@@ -183,7 +183,7 @@ test("narrowing an agent's listen patterns closes only the tunnels that are no l
   expect(agents[0].labels).toEqual({ site: 'basel' })
   await change('--drop-labels')
   expect((await api.get('getAgent', PUMP)).labels).toEqual({})
-  expect(log.injectHeaders('upstream disconnected')).toMatchObject([
+  expect(log.fieldsOf('upstream disconnected')).toMatchObject([
     { 'endpoint-id': 'pump-1--ssh' },
   ])
 

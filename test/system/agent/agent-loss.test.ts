@@ -86,7 +86,7 @@ test('when an agent is killed, in-flight GETs are retried on its replica and POS
 
   await agent.stop('SIGKILL')
   const answers = await Promise.all(waiting)
-  expect(n1.log.injectHeaders('upstream disconnected')).toMatchObject([
+  expect(n1.log.fieldsOf('upstream disconnected')).toMatchObject([
     { reason: 'connection-lost' },
   ])
   const texts = answers.map(({ status, body }) => `${status} ${body.toString()}`)

@@ -62,7 +62,7 @@ test('piko config check reports a missing join key file only if the agent has no
   }
   expect(await check(stateDir)).toMatchObject({ code: 0 })
   expect((await check(stateFolder())).stderr).toContain('has not enrolled yet')
-  expect((await check('')).stderr).toContain('needs state_dir')
+  expect((await check('')).stderr).toContain('requires state_dir')
 })
 
 test('an agent stores its name, and recovers it from the cluster if the name file is missing or corrupt', async () => {
@@ -87,7 +87,7 @@ test('a configured name that differs from the enrolled one is rejected until the
   const { node, stateDir, namePath } = await enrolled()
   const joinKey = await makeJoinKey(node)
   const asOther = async () => outcomeOf(enrollAt(node.url, 'pump-2', joinKey, stateDir))
-  expect(await asOther()).toMatch('enrolled as pump-1; give that name or none')
+  expect(await asOther()).toMatch('enrolled as pump-1; use that name, omit the name')
   await node.api.get('clearAgent', { params: { name: 'pump-1' } })
   expect(await asOther()).toBe('enrolled')
   expect(readFileSync(namePath, 'utf8')).toBe('pump-2\n')

@@ -137,7 +137,7 @@ test("the SDK's error for a 407 names the proxy but not its password, and a list
   await logger.logged('disconnected', 2)
   vi.stubEnv('NO_PROXY', '*')
   await listening
-  expect(logger.injectHeaders('disconnected')[0]).toMatchObject({
+  expect(logger.fieldsOf('disconnected')[0]).toMatchObject({
     reason: refusal.message,
     code: refusal.code,
   })

@@ -128,7 +128,7 @@ test.each(['', 'http://piko.example.com', 'https://*.example.com'])(
   'downloads cannot be enabled with the public URL "%s"',
   (url) => {
     const file = settingsFile(`{downloads: {enabled: true}, upstream: {public_url: "${url}"}}`)
-    expect(() => loadConfig(serverConfig, { argv: [], file })).toThrow(/downloads.enabled needs/)
+    expect(() => loadConfig(serverConfig, { argv: [], file })).toThrow(/downloads.enabled requires/)
   },
 )
 

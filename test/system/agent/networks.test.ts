@@ -244,7 +244,7 @@ test('server doctor warns about a network that is open to everyone, until an acc
   const { target } = await startEcho()
   const { entry } = await startSite('one node', [target])
   const doctor = await piko(['server', 'doctor', '--server.url', urlOf(entry.addresses.admin)])
-  expect(String(doctor.stdout)).toMatch(/networks.*anyone who reaches/)
+  expect(String(doctor.stdout)).toMatch(/networks.*anyone who can reach/)
   for (const [allow, names] of [
     ['public', [ENDPOINT]],
     ['', []],
@@ -309,9 +309,9 @@ test('forward stdio: relays every byte, and exits with an error when the dial or
 })
 
 test.each([
-  ['agent network site-a', 'missing allow'],
-  ['agent network site-a --allow 10.0.0.7/24:22', 'its first address'],
-  ['forward socks 0.0.0.0:0 site-a', 'loopback only'],
+  ['agent network site-a', 'missing "allow"'],
+  ['agent network site-a --allow 10.0.0.7/24:22', 'must be a network address'],
+  ['forward socks 0.0.0.0:0 site-a', 'must listen on a loopback address'],
   ['forward tcp 0 site-a --target 10.7:22', 'invalid target'],
 ])('piko %s is rejected with exit code 2', async (line, problem) => {
   const stderr = expect.stringContaining(problem)

@@ -25,7 +25,7 @@ import { atNode, runPiko } from '../../support/run-piko.ts'
 /** A target in the network of an agent is an endpoint like any other. */
 
 const SECRET = ['--cluster.secret', 'a-secret-of-at-least-thirty-two-bytes']
-const NO_AGENT = 'offline: the agent of the network is not connected'
+const NO_AGENT = 'offline: the network agent is not connected'
 const LOOPBACK = ['127.0.0.1:*']
 
 const CA = new TestAuthority()
@@ -99,7 +99,7 @@ function clientOf(node) {
 }
 
 describe.each([
-  ['at the node of the agent', 1, []],
+  ['local node', 1, []],
   ['relayed', 2, []],
   ['relayed, with workers', 2, ['--workers=2']],
 ])('network services (%s)', (_, count, flags) => {

@@ -11,8 +11,8 @@ import { atNode, runPiko } from '../../support/run-piko.ts'
 /** `piko admin` and the lists of `piko status`, against real nodes. */
 
 const NOT_DURABLE =
-  'piko: warning: the node has not saved this change to a disk, so a stop of all nodes can ' +
-  'lose it; check state_dir\n'
+  'piko: warning: the node has not saved this change to disk, so it may be lost if all nodes ' +
+  'stop; check state_dir\n'
 
 /** Runs `piko` with the admin port of a node. */
 async function piko(node: RunningServer, line: string) {
@@ -81,7 +81,9 @@ test('piko admin warns about nodes that have not received a change', async () =>
   await victim.program.stop('SIGKILL')
   expect(await piko(n1, 'admin block shop')).toMatchObject({
     code: 0,
-    stderr: expect.stringMatching(/^piko: warning: node victim does not enforce .* yet: .+\n$/),
+    stderr: expect.stringMatching(
+      /^piko: warning: node victim has not applied this change yet: .+\n$/,
+    ),
     result: { missing_nodes: [{ id: 'victim' }] },
   })
 })
@@ -96,7 +98,7 @@ test('piko admin explains why an action failed', async () => {
   expect(await failure('admin unblock shop')).toEqual([
     1,
     'piko: failed to unblock endpoint "shop": missing authorization; set PIKO_ADMIN_TOKEN, ' +
-      'or give a token with --token-file\n',
+      'or pass a token with --token-file\n',
   ])
   const reader = await signToken(key, { piko: { admin: 'read' } })
   expect(await failure(`admin unblock shop --token ${reader}`)).toEqual([
@@ -108,7 +110,10 @@ test('piko admin explains why an action failed', async () => {
     1,
     'piko: failed to drain node "n9": no node "n9"; GET /api/v1/nodes lists all\n',
   ])
-  expect(await failure('admin revoke')).toEqual([2, 'piko: give either --jti or --sub\n'])
+  expect(await failure('admin revoke')).toEqual([
+    2,
+    'piko: specify exactly one of --jti and --sub\n',
+  ])
 })
 
 test('piko admin explains when --server.url points at a port other than the admin port', async () => {

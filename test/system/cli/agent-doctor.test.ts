@@ -95,9 +95,11 @@ test('piko doctor dials a target only if the allowlist permits it', async () => 
   const examine = async (target, args = ['site']) =>
     doctor({ allow, connect: { url } }, [...args, '--target', target])
   expect(await examine(`localhost:${open.port}`)).toMatch(/ok target: site .* to 127.0.0.1/)
-  expect(await examine(`127.0.0.1:${closed.port}`)).toMatch(/error target: .*cannot be reached/)
-  expect(await examine(`127.0.0.1:${other.port}`)).toContain('error target: no entry of allow')
+  expect(await examine(`127.0.0.1:${closed.port}`)).toMatch(/error target: .*target is unreachable/)
+  expect(await examine(`127.0.0.1:${other.port}`)).toContain(
+    'error target: the allowlist permits neither',
+  )
   expect(await examine('10.7:22')).toContain('invalid target')
-  expect(await examine(allow[0], ['shop', '1'])).toContain('--target needs a network')
+  expect(await examine(allow[0], ['shop', '1'])).toContain('--target requires a network')
   expect(await doctor({ connect: { url } }, ['site'])).toContain('<addr> is missing')
 })

@@ -78,7 +78,7 @@ test('the legacy --endpoints flag registers several endpoints', async () => {
 test.each([
   [['serer'], 'piko server'],
   [['server', '--proxy.timout', '3s'], '--proxy.timeout'],
-  [['server', '--proxy.bind-addr'], 'needs a value'],
+  [['server', '--proxy.bind-addr'], 'requires a value'],
   [['agent', 'http'], '<endpoint>'],
   [['agent', 'http', 'my-endpoint'], '<addr>'],
   [['agent', 'http', 'my-endpoint', 'nowhere'], 'nowhere'],

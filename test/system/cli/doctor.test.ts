@@ -100,13 +100,17 @@ test('piko doctor detects a hostname that does not resolve', async () => {
 test('piko doctor detects a closed port', async () => {
   const closed = await RawService.start()
   await closed.close()
-  const check = { check: 'tcp', detail: /refuses the connection/, advice: /start the program/ }
+  const check = {
+    check: 'tcp',
+    detail: /cannot connect to .*ECONNREFUSED/,
+    advice: /start the program/,
+  }
   expect(await failureOf(['--connect.url', urlOf(closed.port)])).toEqual(failure(check))
 })
 
 test('piko doctor detects a port that accepts connections but never responds', async () => {
   const { port } = await startService()
-  const check = { check: 'http', detail: /no response within 2s/, advice: /not an HTTP port/ }
+  const check = { check: 'http', detail: /no response within 2s/, advice: /does not speak HTTP/ }
   expect(await failureOf(['--connect.url', urlOf(port)], '2s')).toEqual(failure(check))
 })
 
@@ -150,7 +154,7 @@ test('piko doctor detects clock skew', async () => {
   const late: RequestListener = (_request, response) => {
     response.writeHead(426, { date: new Date(Date.now() - 600_000).toUTCString() }).end()
   }
-  const check = { check: 'clock', detail: /by (10m|9m5\ds)/, advice: /synchronise the clocks/ }
+  const check = { check: 'clock', detail: /by (10m|9m5\ds)/, advice: /synchronize the clocks/ }
   expect(await failureOf(['--connect.url', await listening(createServer(late))])).toEqual(
     failure(check),
   )
@@ -184,7 +188,11 @@ test('piko doctor detects a load balancer that does not forward WebSocket upgrad
     response.writeHead(upstream.status, { 'x-piko-node': 'n1' }).end(await upstream.text())
   }
   const plain: RequestListener = (request, response) => void respond(request, response)
-  const check = { check: 'tunnel', detail: /no WebSocket opens/, advice: /pass on upgrades/ }
+  const check = {
+    check: 'tunnel',
+    detail: /WebSocket upgrade failed/,
+    advice: /pass WebSocket upgrades/,
+  }
   expect(await failureOf(['--connect.url', await listening(createServer(plain))])).toEqual(
     failure(check),
   )
@@ -215,7 +223,7 @@ test('piko doctor detects a local service that is not running', async () => {
   expect(code).toBe(1)
   expect(results['tunnel']?.status).toBe('ok')
   expect(results['service']).toMatchObject({ status: 'error' })
-  expect(results['service']?.advice).toContain('start the program that should listen there')
+  expect(results['service']?.advice).toContain('start the program that should be listening there')
 })
 
 test('piko doctor reports the wrong port, not a bad token, when the URL points at a proxy port with auth', async () => {
@@ -230,13 +238,13 @@ test('piko doctor reports a token error when the node cannot load its JWKS', asy
   const keys = await listening(createServer((_request, response) => response.writeHead(500).end()))
   const { url } = await nodeWith(['--upstream.auth.jwks.endpoint', keys])
   const flags = ['--connect.url', url, '--connect.token', await signToken(makeSigningKey('ES256'))]
-  const check = { check: 'token', detail: /keys unavailable/, advice: /log of the node/ }
+  const check = { check: 'token', detail: /keys unavailable/, advice: /the node's log/ }
   expect(await failureOf(flags)).toEqual(failure(check))
 })
 
 test('piko doctor attributes a blocked endpoint to the node, not to a load balancer', async () => {
   const { node, url } = await nodeWith([])
   await new ApiClient(node).get('blockEndpoint', { params: { id: 'orders' } })
-  const check = { check: 'tunnel', detail: /takes no tunnel.*blocked/, advice: /^the node/ }
+  const check = { check: 'tunnel', detail: /rejected the tunnel.*blocked/, advice: /^the node/ }
   expect(await failureOf(['--connect.url', url])).toEqual(failure(check))
 })

@@ -66,12 +66,12 @@ test.each([
   {
     fault: 'tokens over plain HTTP',
     flags: ['--proxy.bind-addr', '0.0.0.0:0', '--proxy.auth.hmac-secret-key', 'k'.repeat(32)],
-    found: { check: 'tokens', status: 'warning', detail: /proxy port takes tokens over plain/ },
+    found: { check: 'tokens', status: 'warning', detail: /proxy port accepts tokens over plain/ },
   },
   {
     fault: 'a short HMAC key',
     flags: ['--upstream.auth.hmac-secret-key', 'my-short-key'],
-    found: { check: 'keys', status: 'error', detail: /upstream\.auth has 12 bytes/ },
+    found: { check: 'keys', status: 'error', detail: /upstream\.auth has only 12 bytes/ },
   },
 ])('piko server doctor detects $fault', async ({ flags, found: { detail, ...expected } }) => {
   const { code, found, stdout } = await findings(await startLasting(flags))
@@ -92,7 +92,7 @@ test('piko server doctor detects security gaps in access rules and tenants creat
   const { code, found } = await findings(node)
   expect(found).toMatchObject([
     { check: 'rules', detail: expect.stringContaining('rule 1 (*) overlap proxy.trusted_proxies') },
-    { check: 'rules', detail: expect.stringContaining('those of acme open to everyone') },
+    { check: 'rules', detail: expect.stringContaining('endpoints of acme are open to everyone') },
   ])
   expect(code).toBe(0)
 })
@@ -118,7 +118,7 @@ test('piko server doctor detects a node that a peer cannot reach', async () => {
   await victim.program.stop('SIGKILL')
   await n1.log.logged('node unreachable')
   const { code, found } = await findings(n1)
-  const detail = expect.stringMatching(/^victim is not seen by n1$/)
+  const detail = expect.stringMatching(/^victim is not seen as active by n1$/)
   expect(found).toEqual([expect.objectContaining({ check: 'nodes', status: 'error', detail })])
   expect(code).toBe(1)
 })

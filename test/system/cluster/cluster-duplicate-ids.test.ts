@@ -13,8 +13,8 @@ import { beginServer, startAgent } from '../../support/piko.ts'
 
 /** Two nodes with one id: the established one keeps it while it lives. */
 
-const WAITS = 'node id is taken: waiting until the node that has it is gone'
-const KEEPS = 'another node uses the id of this node, which keeps it'
+const WAITS = 'node ID is already in use; waiting for the other node to stop'
+const KEEPS = "another node is using this node's ID; keeping the ID"
 const YIELDS = 'node id belongs to an older node: leaving'
 
 const joining = (node: ClusterMember): string[] => [
@@ -51,8 +51,8 @@ test('a second node with a duplicate id waits while the first keeps serving, and
   const double = beginServer(['--cluster.node-id', owner.id, ...joining(other)])
   await Promise.all([double.log.logged(WAITS), owner.log.logged(KEEPS)])
   expect(await answered(other)).toBe(24)
-  const [waits] = double.log.injectHeaders(WAITS)
-  const [keeps] = owner.log.injectHeaders(KEEPS)
+  const [waits] = double.log.fieldsOf(WAITS)
+  const [keeps] = owner.log.fieldsOf(KEEPS)
   expect(waits).toMatchObject({
     'node-id': owner.id,
     other: formatHostPort(owner.addresses.gossip),
@@ -71,7 +71,8 @@ test('a node whose id is already in use fails to start after the join timeout', 
   const [owner, other] = await ownerAndOther()
   const flags = ['--cluster.node-id', owner.id, '--cluster.join-timeout', '1s', ...joining(other)]
   await expect(beginServer(flags).started).rejects.toThrow(
-    `belongs to the node at ${formatHostPort(owner.addresses.gossip)}; give each node an id`,
+    `already in use by the node at ${formatHostPort(owner.addresses.gossip)}; ` +
+      'give each node a unique ID',
   )
   expect(await answered(other)).toBe(24)
 })
@@ -83,7 +84,7 @@ test("a replacement with a killed node's id starts at a new address once that no
   await old.program.stop('SIGKILL')
   const fresh = await startMember('n2', join)
   await fresh.log.logged('node advertised an address', 2)
-  expect(fresh.log.injectHeaders(WAITS)).toHaveLength(1)
+  expect(fresh.log.fieldsOf(WAITS)).toHaveLength(1)
 })
 
 test('when two separate nodes with the same id meet, the newer one leaves the cluster', async () => {
@@ -97,8 +98,11 @@ test('when two separate nodes with the same id meet, the newer one leaves the cl
   ])
   // The older node may never see the younger one: a peer that has replaced it with the younger one
   // tells it only that it has left. Either way it answers with a new generation.
-  await Promise.all([double.log.logged(YIELDS), owner.log.logged('node reborn')])
-  expect(double.log.injectHeaders(YIELDS)).toMatchObject([
+  await Promise.all([
+    double.log.logged(YIELDS),
+    owner.log.logged('node incremented its gossip incarnation'),
+  ])
+  expect(double.log.fieldsOf(YIELDS)).toMatchObject([
     {
       address: formatHostPort(double.addresses.gossip),
       other: formatHostPort(owner.addresses.gossip),

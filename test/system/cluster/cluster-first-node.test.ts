@@ -37,7 +37,7 @@ test('a node whose join list contains only itself starts immediately', async () 
   const gossip = await freeAddress()
   const node = await startMember('n1', at(gossip, `localhost:${gossip.port}`))
   expect(await isReady(node)).toBe(true)
-  expect(node.log.injectHeaders('no other node to join yet; still looking')).toMatchObject([
+  expect(node.log.fieldsOf('no other nodes found yet; retrying')).toMatchObject([
     { tried: `${formatHostPort(gossip)} (this node)` },
   ])
 })
@@ -95,7 +95,7 @@ test.each([
     const [gossip, later] = await Promise.all([freeAddress(), freeAddress()])
     const virtual = await startVirtualAddress([gossip, later])
     const first = await startMember('n1', [...at(gossip, virtual), ...secret])
-    expect(first.log.injectHeaders('join address leads back to this node')).toEqual([
+    expect(first.log.fieldsOf('join address loops back to this node')).toEqual([
       { address: virtual },
     ])
     // Datagrams to the virtual address reach the first node for ever; so the second has no list.
@@ -119,7 +119,7 @@ test('a node that is waiting to join logs the addresses that it tried, and is no
     ...PATIENT,
   ])
   await log.logged('waiting for the nodes to join')
-  const [said] = log.injectHeaders('waiting for the nodes to join')
+  const [said] = log.fieldsOf('waiting for the nodes to join')
   expect(said?.['tried']).toMatch(`${silent} (connection refused), nowhere.invalid (`)
   const ready = await fetch(`http://${formatHostPort(admin)}/ready`)
   expect(ready.status).toBe(503)

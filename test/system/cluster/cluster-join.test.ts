@@ -86,9 +86,9 @@ test('a node fails to start if no join address responds', async () => {
   await expect(starting).rejects.toMatchObject({
     code: 'join',
     message:
-      'cluster: none of the nodes to join answered within 200ms: ' +
+      'cluster: no node in cluster.join responded within 200ms: ' +
       '127.0.0.1:1 (connection refused), 127.0.0.1:2 (connection refused); ' +
-      'check the addresses and the secret, or set ' +
+      'check the addresses and cluster.secret, or set ' +
       'cluster.abort_if_join_fails to false',
   })
 })
@@ -100,7 +100,7 @@ test('with abort_if_join_fails=false, a node starts alone and joins its peers on
     address,
     '--cluster.abort-if-join-fails=false',
   ])
-  const [said] = early.log.injectHeaders('failed to join the cluster; retrying')
+  const [said] = early.log.fieldsOf('failed to join the cluster; retrying')
   expect(said).toMatchObject({ tried: `${address} (connection refused)` })
   const late = await startMember('late', ['--cluster.gossip.bind-addr', address])
   await Promise.all([early, late].map(async ({ log }) => log.logged('node joined')))

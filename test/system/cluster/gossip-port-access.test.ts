@@ -130,13 +130,13 @@ const WITH_RULE = { proxy: { access: [RULE] } }
 
 /** Writes at run time that ask for keys: the operations, their arguments, and the words for it. */
 const WRITES = [
-  ['putAccessRule', 'deleteAccessRule', { name: 'a' }, RULE, 'the rules made at run time'],
+  ['putAccessRule', 'deleteAccessRule', { name: 'a' }, RULE, 'the access rules created at runtime'],
   [
     'putTenant',
     'deleteTenant',
     { id: 'acme' },
     { auth: { hmac_secret_key: KEY } },
-    'the tenants made at run time',
+    'the tenants created at runtime',
   ],
 ] as const
 
@@ -175,7 +175,7 @@ test.each([1, 2])(
       await peer.head()
       await api.get(put, { params, body })
       expect(await toldOfPort({ addresses })).toMatchObject([
-        { text: expect.stringContaining(`would get around ${words}`) },
+        { text: expect.stringContaining(`could bypass ${words}`) },
         { open: false },
       ])
       // All workers have responded, so they have the write.
@@ -224,7 +224,7 @@ test('without a cluster secret, a reload that adds an access rule cuts the node 
 
   await reload(seed, WITH_RULE, OPEN)
   expect((await relayed).status).toBe(502)
-  await seed.log.mentions('would get around proxy.access')
+  await seed.log.mentions('could bypass proxy.access')
   await Promise.all([seed, joiner].map(async ({ log }) => log.logged('node unreachable')))
 
   await reload(seed, {}, OPEN)

@@ -45,7 +45,7 @@ test('a restarted node without quorum only renews tokens and removes agents, unt
   const piko = async (...words) => runPiko([...words, atNode(node)])
   expect(await piko('status', 'members', '--output=table')).toMatchObject({
     stdout: expect.stringMatching(/n1 +no\nn2 +yes/),
-    stderr: expect.stringContaining('no majority'),
+    stderr: expect.stringContaining('cannot reach a quorum'),
   })
   await expect(enrollAt(node.url, 'pump-2', joinKey)()).rejects.toMatchObject(NO_MAJORITY)
   expect(await outcomeOf(enrollAt(node.url, 'pump-1', '', agentDir))).toBe('enrolled')
@@ -87,5 +87,5 @@ test('a corrupt members.json fails startup with an error that names the file', a
   const flags = ports.map((port) => `--${port}.bind-addr=127.0.0.1:0`)
   const program = new RunningProgram([BUNDLE, 'server', `--state-dir=${folder}`, ...flags])
   const [, remedy] = await program.line(/members\.json cannot be read; (.*)/)
-  expect(remedy).toContain('move it away')
+  expect(remedy).toContain('move it aside')
 })

@@ -34,8 +34,8 @@ import { WEBSOCKET_CASES } from '../../support/exchanges/websocket-cases.ts'
 import { WORKERS } from '../../support/piko.ts'
 
 /**
- * The table of HTTP behaviour. Each case is a test for each protocol of clients, on the node of the
- * service and through another one. `-t 'HTTP/2 relayed a 204'` selects by protocol, place and name.
+ * The table of HTTP behaviour. Each case runs once per client protocol, both on the local node and
+ * relayed. `-t 'HTTP/2.*relayed.*a 204'` selects by protocol, upstream location and name.
  */
 
 /** Cases that share two nodes, an agent and a service, one after the other. */
@@ -48,7 +48,7 @@ interface Group extends SiteOptions {
   readonly concurrent?: boolean
 }
 
-const NODES = ['own node', 'relayed'] as const
+const NODES = ['local node', 'relayed'] as const
 const WEBSOCKETS = '--proxy.http2.websocket=true'
 const TRUSTED = '--proxy.trusted-proxies=127.0.0.0/8'
 const ALWAYS = '--proxy.connection-auth=always'
@@ -69,7 +69,11 @@ const GROUPS: Readonly<Record<string, Group>> = {
     flags: [WEBSOCKETS],
     cases: { ...WEBSOCKET_CASES, ...RECORD_CASES, ...LOGIN_CASES },
   },
-  'unusual forms': { flags: [WEBSOCKETS], places: [...NODES, 'SDK listener'], cases: FORM_CASES },
+  'unusual message syntax': {
+    flags: [WEBSOCKETS],
+    places: [...NODES, 'SDK listener'],
+    cases: FORM_CASES,
+  },
   'unusual endpoints': { endpointIds: UNUSUAL_ENDPOINTS, cases: UNUSUAL_ENDPOINT_CASES },
   'a short timeout': { flags: [WEBSOCKETS, `--proxy.timeout=${SHORT}`], cases: NODE_TIMEOUT_CASES },
   'a short read timeout': {
@@ -106,11 +110,11 @@ const GROUPS: Readonly<Record<string, Group>> = {
 }
 
 /**
- * With workers, a request on the own node may pass from one worker to another, and the log says
+ * With workers, a request on the local node may pass from one worker to another, and the log says
  * so. Only the first group runs then, without the case about the tunnels of one process.
  */
 const RUN_GROUPS = Object.entries(GROUPS).slice(0, WORKERS > 1 ? 1 : undefined)
-const OF_ONE_PROCESS = 'upstreams of an endpoint take turns'
+const OF_ONE_PROCESS = 'requests are balanced round-robin across upstreams'
 
 describe.each(RUN_GROUPS)('HTTP exchanges: %s', (_group, group) => {
   const { cases, places = NODES, stopsNodes = false, concurrent = false } = group

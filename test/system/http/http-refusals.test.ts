@@ -140,7 +140,7 @@ const REFUSED_HANDSHAKES: readonly LastMessage[] = [
   },
   { name: 'another path', bytes: `GET /other HTTP/1.1\r\n${HANDSHAKE}\r\n`, status: 404 },
   {
-    name: 'no WebSocket',
+    name: 'a non-WebSocket upgrade',
     bytes: `GET /piko/v1/upstream/e HTTP/1.1\r\n${TO}Connection: upgrade\r\nUpgrade: x\r\n\r\n`,
     status: 400,
   },
@@ -229,7 +229,7 @@ test("a rejected request's cause is sent to the client, counted in a metric and 
     expect([error, await metricOf(node, metric)]).toEqual([error, 2])
   }
   // One line for each cause, though each came twice.
-  expect(node.log.injectHeaders('request refused')).toEqual(
+  expect(node.log.fieldsOf('request refused')).toEqual(
     NAMED_CAUSES.map(([reason]) => ({ reason, 'client-ip': '127.0.0.1', total: 1 })),
   )
 })
@@ -240,5 +240,5 @@ test('a client that disconnects in the middle of its headers is not counted as a
   client.send('GET / HTTP/1.1\r\nHo')
   client.finish()
   await client.ending()
-  expect(await adminPage(node, '/metrics')).not.toContain('refused_requests_total{')
+  expect((await adminPage(node, '/metrics')).text).not.toContain('refused_requests_total{')
 })

@@ -57,7 +57,7 @@ test('a FIN before the 101 ends the upgrade, whether it comes before or after an
 })
 
 const WITH_BODY = [
-  ['with a length', 'Content-Length: 4\r\n\r\nbo', 'dy'],
+  ['with Content-Length', 'Content-Length: 4\r\n\r\nbo', 'dy'],
   ['chunked', 'Transfer-Encoding: chunked\r\n\r\n4\r\nbo', 'dy\r\n0\r\n\r\n'],
 ] as const
 

@@ -52,7 +52,7 @@ async function outcomesOf(proxy: HostPort, attempt: Http2Attempt, paths: Positio
       path === '/refused' ? attempt.frames(id, path) : [get(id, path)],
     ),
   )
-  const responses = await Promise.all(streams.map(async ({ id }) => client.buildResponse(id)))
+  const responses = await Promise.all(streams.map(async ({ id }) => client.responseTo(id)))
   client.socket.destroy()
   return responses.map(({ outcome }) => outcome).join(', ')
 }

@@ -52,7 +52,7 @@ test('HTTP/2: any HTTP/1.1 response from a service ends the stream cleanly, with
     await peer.head()
     peer.send(response)
     peer.finish()
-    expect((await client.buildResponse(1)).outcome).toMatch(/^\d{3}$/)
+    expect((await client.responseTo(1)).outcome).toMatch(/^\d{3}$/)
     await client.settled()
     expect(client.received.map(({ type }) => type)).not.toContain(FrameType.goAway)
     client.socket.destroy()

@@ -51,7 +51,7 @@ test('HTTP/2: an empty request body that ends before it is read is forwarded', a
   })
   const client = await dialHttp2(node.addresses.proxy, 5000)
   client.send(frames.head(1, http2Head('POST', '/')), frames.data(1, '', { end: true }))
-  expect(await client.buildResponse(1)).toMatchObject({ outcome: '200' })
+  expect(await client.responseTo(1)).toMatchObject({ outcome: '200' })
 })
 
 test.each([0, 5, 200_000])(
@@ -98,7 +98,7 @@ test.each(RESET_CODES)(
       frames.reset(id, code),
     ]
     client.send(...Array.from({ length: 40 }, (_, i) => cancel(2 * i + 1)).flat())
-    expect(await client.buildResponse(1)).toMatchObject({ outcome: 'goaway 11' })
+    expect(await client.responseTo(1)).toMatchObject({ outcome: 'goaway 11' })
   },
 )
 
@@ -169,7 +169,7 @@ test('HTTP/2: cancelling many requests does not abort another request on the sam
     await client.settled()
   }
   client.send(frames.data(1, 'the end', { end: true }))
-  expect(await client.buildResponse(1)).toMatchObject({ outcome: '200' })
+  expect(await client.responseTo(1)).toMatchObject({ outcome: '200' })
 })
 
 test('HTTP/2: a client that cancels too many requests is disconnected and banned', async () => {
@@ -180,5 +180,5 @@ test('HTTP/2: a client that cancels too many requests is disconnected and banned
   expect((await ended)[0]).toBe(constants.NGHTTP2_ENHANCE_YOUR_CALM)
   await closed
   await node.log.logged('limit exceeded')
-  expect(node.log.injectHeaders('limit exceeded')).toMatchObject([{ limit: 'flood' }])
+  expect(node.log.fieldsOf('limit exceeded')).toMatchObject([{ limit: 'flood' }])
 })

@@ -140,10 +140,10 @@ test('a claim for a host that the token does not permit is rejected and logged',
   const agent = await claim(node, 'shop', 'bank.example', ['*.customer.com'])
   const refused = 'refused by the server; giving up'
   await agent.log.logged(refused)
-  expect(agent.log.injectHeaders(refused)).toMatchObject([
+  expect(agent.log.fieldsOf(refused)).toMatchObject([
     { reason: '403: host not permitted: bank.example' },
   ])
-  expect(node.log.injectHeaders('listener refused')).toMatchObject([
+  expect(node.log.fieldsOf('listener refused')).toMatchObject([
     { 'endpoint-id': 'shop', status: 403, reason: 'host not permitted: bank.example' },
   ])
 })
@@ -156,7 +156,7 @@ test('when two endpoints claim the same host, one wins and the other gets a noti
   const loser = await claim(second, 'beta', 'app.customer.com')
   const told = 'claimed hosts that lead to other endpoints: app.customer.com (alpha)'
   await loser.log.logged('notice of a node')
-  expect(loser.log.injectHeaders('notice of a node')).toMatchObject([{ notice: told }])
+  expect(loser.log.fieldsOf('notice of a node')).toMatchObject([{ notice: told }])
   expect(second.log.count(told)).toBe(1)
   for (const node of [first, second]) expect(await ask(node, 'app.customer.com')).toBe('alpha')
 })

@@ -75,10 +75,10 @@ test('a node warns about endpoint ids that differ only by case, or are not valid
   const node = await startServer()
   for (const id of ['Shop', 'shop', 'a.b']) await register(node, id)
   await register(node, ENDPOINT)
-  const clients = 'clients have to name it in x-piko-endpoint'
-  const variant = `this endpoint differs from Shop by case only: ${clients}`
+  const clients = 'clients must select it with the x-piko-endpoint header'
+  const variant = `this endpoint id differs from Shop by case only, so ${clients}`
   const named = [variant, INVALID_HOST_LABEL_WARNING].map((advice) =>
-    node.log.injectHeaders(advice).map((fields) => fields['endpoint-id']),
+    node.log.fieldsOf(advice).map((fields) => fields['endpoint-id']),
   )
   expect(named).toEqual([['shop'], ['a.b']])
 })
@@ -95,7 +95,7 @@ test('a token is checked against the registered endpoint id, not the casing in t
   expect((await askAs('foo-bar')).status).toBe(401)
 })
 
-const clientsName = 'clients have to name it in x-piko-endpoint'
+const clientsName = 'clients must select it with the x-piko-endpoint header'
 
 /** An agent with two tunnels where it can have them. */
 async function startWatched(upstream: HostPort, endpointId: string): Promise<RunningAgent> {
@@ -106,7 +106,7 @@ async function startWatched(upstream: HostPort, endpointId: string): Promise<Run
 test('an HTTP agent warns locally about an endpoint id that is not a valid host label', async () => {
   const node = await startServer()
   const agent = await startWatched(node.addresses.upstream, 'a.b')
-  expect(agent.log.injectHeaders(INVALID_HOST_LABEL_WARNING)).toEqual([{ 'endpoint-id': 'a.b' }])
+  expect(agent.log.fieldsOf(INVALID_HOST_LABEL_WARNING)).toEqual([{ 'endpoint-id': 'a.b' }])
   expect(agent.log.levelsOf(INVALID_HOST_LABEL_WARNING)).toEqual(['warn'])
   // The node has nothing to add.
   await agent.log.logged('connected')
@@ -129,8 +129,8 @@ test.each([
     const balanced = await startBalancer(() => [owner.addresses.upstream, other.addresses.upstream])
     const agent = await startWatched(balanced, second)
     await agent.log.logged('connected', 2)
-    const notice = `this endpoint differs from ${shown} by case only: ${clientsName}`
-    expect(agent.log.injectHeaders('notice of a node')).toEqual([{ 'endpoint-id': second, notice }])
+    const notice = `this endpoint id differs from ${shown} by case only, so ${clientsName}`
+    expect(agent.log.fieldsOf('notice of a node')).toEqual([{ 'endpoint-id': second, notice }])
     expect(agent.log.levelsOf('notice of a node')).toEqual(['warn'])
   },
 )
@@ -140,10 +140,11 @@ test("an SDK listener logs the node's notice about an id that differs only by ca
   await register(node, ENDPOINT.toUpperCase())
   const logger = new LogWatch()
   await startListener(url, { logger })
-  expect(logger.injectHeaders('notice of a node')).toEqual([
+  expect(logger.fieldsOf('notice of a node')).toEqual([
     {
       'endpoint-id': ENDPOINT,
-      notice: `this endpoint differs from ${ENDPOINT.toUpperCase()} by case only: ${clientsName}`,
+      notice:
+        `this endpoint id differs from ${ENDPOINT.toUpperCase()} by case only, so ` + clientsName,
     },
   ])
 })

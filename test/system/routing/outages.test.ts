@@ -142,7 +142,7 @@ describe('an unresponsive (silent) tunnel', () => {
     notice('node')
     expect(events).toEqual([LOST])
     link.resume()
-    await node.log.logged('upstream responds again')
+    await node.log.logged('upstream is responsive again')
     const client = await send(node, 'GET')
     await serveNext(service)
     expect((await client.message()).status).toBe(200)
@@ -155,7 +155,7 @@ describe('an unresponsive (silent) tunnel', () => {
     notice('node', 'listener')
     await node.log.logged('upstream connected', 2)
     link.resume()
-    await node.log.logged('upstream responds again')
+    await node.log.logged('upstream is responsive again')
     await download.finish()
     await node.log.logged('upstream disconnected')
     expect(events).toEqual([LOST, 'tunnel.connected'])
@@ -169,10 +169,10 @@ describe('an unresponsive (silent) tunnel', () => {
     })
     notice('node', 'listener')
     await Promise.all([download.client.ending(), download.source.ending()])
-    expect(node.log.injectHeaders('upstream disconnected')).toMatchObject([
+    expect(node.log.fieldsOf('upstream disconnected')).toMatchObject([
       { reason: 'keep-alive-timeout' },
     ])
-    expect(await log.entry('silent tunnel ended')).toMatchObject({
+    expect(await log.entry('unresponsive tunnel closed')).toMatchObject({
       reason: 'the peer does not respond',
     })
     await node.log.logged('upstream connected', 2)
@@ -238,7 +238,7 @@ describe('an unresponsive (silent) tunnel', () => {
       notice('node')
       await startListener(url, scene.options)
       link.resume()
-      await node.log.logged('upstream responds again')
+      await node.log.logged('upstream is responsive again')
       expect(await metricOf(node, 'piko_upstreams_connected_upstreams')).toBe(1)
       expect(await tunnelsOf(node)).toContainEqual(expect.objectContaining({ moving: true }))
       await download.finish()
@@ -363,7 +363,7 @@ describe('an unresponsive (silent) tunnel', () => {
       notice('node')
       expect(await serveNext(service)).toBe('GET')
       expect((await get.message()).status).toBe(200)
-      expect(owner.log.injectHeaders('upstream silent')).toMatchObject([{ streams: kept.length }])
+      expect(owner.log.fieldsOf('upstream silent')).toMatchObject([{ streams: kept.length }])
       expect([kept.map(({ pending }) => pending).join(''), service.accepted]).toEqual(['', 1])
     },
   )

@@ -160,10 +160,14 @@ test('upstream.share_proxy_port is off by default', async () => {
 })
 
 test.each([
-  [[SHARE, `--upstream.public-url=https://${HOST}`], '', 'needs keys in upstream.auth'],
-  [[SHARE, KEYS], '', 'needs upstream.public_url with one host'],
-  [shared('*.example.com'), '', 'needs upstream.public_url with one host'],
-  [shared(HOST), `proxy: {hosts: [{host: ${HOST}, endpoint: a}]}`, 'remove it from proxy.hosts'],
+  [[SHARE, `--upstream.public-url=https://${HOST}`], '', 'requires keys in upstream.auth'],
+  [[SHARE, KEYS], '', 'requires upstream.public_url with a non-wildcard host'],
+  [shared('*.example.com'), '', 'requires upstream.public_url with a non-wildcard host'],
+  [
+    shared(HOST),
+    `proxy: {hosts: [{host: ${HOST}, endpoint: a}]}`,
+    'is also in proxy.hosts; remove it',
+  ],
 ])('an invalid share_proxy_port configuration is rejected (%#)', (argv, yaml, text) => {
   expect(() => loadConfig(serverConfig, { argv, file: settingsFile(yaml) })).toThrow(text)
 })

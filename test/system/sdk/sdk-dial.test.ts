@@ -96,8 +96,8 @@ test('every dial is logged, without the token', async () => {
   const socket = await dial(ENDPOINT, options)
   await expect(dial('unserved', options)).rejects.toMatchObject({ code: 'no-upstream' })
   socket.destroy()
-  expect(logger.injectHeaders('dialled')).toEqual([{ 'endpoint-id': ENDPOINT, url: dialUrl }])
-  expect(logger.injectHeaders('failed to dial')).toEqual([
+  expect(logger.fieldsOf('dialled')).toEqual([{ 'endpoint-id': ENDPOINT, url: dialUrl }])
+  expect(logger.fieldsOf('failed to dial')).toEqual([
     {
       'endpoint-id': 'unserved',
       url: dialUrl,
@@ -120,9 +120,9 @@ test("listen and dial reach a tenant's endpoint with the tenantId option", async
 })
 
 test.each([
-  ['', {}, 'endpoint: is empty'],
-  [ENDPOINT, { url: 'piko' }, 'url: piko is neither an http nor an https URL'],
-  [ENDPOINT, { proxyUrl: 'x' }, 'proxyUrl: is neither an http nor an https URL'],
+  ['', {}, 'endpoint: must not be empty'],
+  [ENDPOINT, { url: 'piko' }, 'url: piko is not an http or https URL'],
+  [ENDPOINT, { proxyUrl: 'x' }, 'proxyUrl: must be an http or https URL'],
 ])('dial(%j, %j) is rejected: %s', async (endpoint, options, message) => {
   await expect(dial(endpoint, options)).rejects.toMatchObject({ code: 'invalid-option', message })
 })
@@ -168,7 +168,9 @@ test('forwardTo forwards connections to a TLS service', async () => {
     socket.end('hello')
     expect(await text(socket)).toBe('hello')
   }
-  expect(() => listener.forwardTo(address, { cert: 'x' })).toThrow('serviceTls: cannot be used')
+  expect(() => listener.forwardTo(address, { cert: 'x' })).toThrow(
+    'serviceTls: invalid TLS settings',
+  )
 })
 
 test('a queued connection is reset and logged when forwardTo points at an unreachable service', async () => {
@@ -179,7 +181,7 @@ test('a queued connection is reset and logged when forwardTo points at an unreac
   const failed = once(socket, 'error')
   listener.forwardTo(1)
   expect((await failed)[0]).toMatchObject({ code: 'reset' })
-  expect(logger.injectHeaders('service unreachable')).toHaveLength(1)
+  expect(logger.fieldsOf('service unreachable')).toHaveLength(1)
 })
 
 test('a connection whose service is unreachable is retried on another listener', async () => {
@@ -195,7 +197,7 @@ test('a connection whose service is unreachable is retried on another listener',
     expect(String((await once(socket, 'data'))[0])).toBe('hello')
     onTestFinished(() => void socket.destroy())
   }
-  expect(logger.injectHeaders('service unreachable')).not.toEqual([])
+  expect(logger.fieldsOf('service unreachable')).not.toEqual([])
   expect([live.connectionCount, dead.connectionCount]).toEqual([2, 0])
 })
 

@@ -64,7 +64,7 @@ test.each<[string, unknown, ListenOptions, string]>([
     'a duration that is not a number',
     ENDPOINT,
     { connectTimeoutMs: Number.NaN },
-    'must be above 0',
+    'must be greater than 0',
   ],
   ['an invalid label name', ENDPOINT, { labels: { Region: 'eu' } }, 'labels: Region is invalid'],
 ])('listen rejects %s as an invalid option', async (_, endpoint, options, message) => {
@@ -156,7 +156,9 @@ test('a listener warns after 5 s if nothing accepts its connections', async () =
   const client = await dial(ENDPOINT, { url: dialUrl })
   client.on('error', () => {})
   vi.advanceTimersByTime(5_000)
-  const text = "connections are waiting: handle 'connection', iterate, or call serve or forwardTo"
+  const text =
+    "connections are waiting to be accepted: add a 'connection' handler, iterate over " +
+    'the listener, or call serve() or forwardTo()'
   const { waiting } = await logger.entry(text, () => true)
   expect(waiting).toBe(1)
 })
@@ -171,7 +173,7 @@ test('an unreachable server causes one warning, and an error after startTimeoutM
     message: 'the listener did not connect within 200 ms',
   })
   expect(warnings.map(({ message }) => message)).toEqual([
-    expect.stringContaining('the listener cannot connect to Piko, and retries'),
+    expect.stringContaining('the listener failed to connect to Piko and is retrying'),
   ])
 })
 

@@ -230,15 +230,15 @@ test('a token function is called for every connection attempt', async () => {
 })
 
 test.each([
-  ['', {}, 'endpoint: is empty'],
-  [ENDPOINT, { url: 'piko' }, 'url: piko is neither an http nor an https URL'],
-  [ENDPOINT, { proxyUrl: 'x' }, 'proxyUrl: is neither an http nor an https URL'],
-  [ENDPOINT, { connectTimeoutMs: 0 }, 'connectTimeoutMs: must be above 0'],
+  ['', {}, 'endpoint: must not be empty'],
+  [ENDPOINT, { url: 'piko' }, 'url: piko is not an http or https URL'],
+  [ENDPOINT, { proxyUrl: 'x' }, 'proxyUrl: must be an http or https URL'],
+  [ENDPOINT, { connectTimeoutMs: 0 }, 'connectTimeoutMs: must be greater than 0'],
   [ENDPOINT, { tunnels: 0 }, 'tunnels: must be at least 1'],
   [ENDPOINT, { connections: 0 }, 'connections: must be at least 1'],
-  [ENDPOINT, { tunnels: 2, connections: 3 }, 'tunnels and connections are two names of one option'],
-  [ENDPOINT, { tls: { cert: 'x' } }, 'tls: cannot be used'],
-  [ENDPOINT, { backoff: { minMs: 99_999 } }, 'backoff: minMs must be above 0'],
+  [ENDPOINT, { tunnels: 2, connections: 3 }, '"connections" is an alias for "tunnels"'],
+  [ENDPOINT, { tls: { cert: 'x' } }, 'tls: invalid TLS settings'],
+  [ENDPOINT, { backoff: { minMs: 99_999 } }, 'backoff: minMs must be greater than 0'],
 ])('listen(%j, %j) is rejected: %s', async (endpoint, options, message) => {
   await expect(listen(endpoint, options)).rejects.toMatchObject({
     code: 'invalid-option',

@@ -103,7 +103,7 @@ test('a handler that throws results in a 500, and the error is logged', async ()
   const response = await ask(node)
   expect(response.status).toBe(500)
   expect(await response.text()).toBe('Internal Server Error\n')
-  expect(logger.injectHeaders('the handler failed')).toMatchObject([
+  expect(logger.fieldsOf('request handler failed')).toMatchObject([
     { request: 'GET /', reason: 'no database', stack: expect.stringContaining('at ') as string },
   ])
 })
@@ -120,7 +120,7 @@ test.each([
     const client = await dialPort(node.addresses.proxy)
     client.send(`${method} / HTTP/1.1\r\nHost: ${host}\r\nx-piko-endpoint: ${ENDPOINT}\r\n\r\n`)
     expect((await client.message()).start).toBe('HTTP/1.1 400 Bad Request')
-    expect(logger.count('the handler failed')).toBe(0)
+    expect(logger.count('request handler failed')).toBe(0)
   },
 )
 
@@ -144,7 +144,7 @@ test('a response body that fails midway reaches the client as an error, not as a
   const response = await ask(node)
   fail()
   await expect(response.text()).rejects.toThrow('terminated')
-  expect(logger.injectHeaders('the handler failed')).toMatchObject([{ reason: 'disk is gone' }])
+  expect(logger.fieldsOf('request handler failed')).toMatchObject([{ reason: 'disk is gone' }])
 })
 
 const TEXT = 'text that gets shorter, shorter and shorter when it is compressed '.repeat(20)
@@ -217,6 +217,6 @@ test.each([
   await expect(ask(node).then(async (response) => response.text())).rejects.toThrow(
     /fetch failed|terminated/,
   )
-  const [{ reason } = { reason: undefined }] = logger.injectHeaders('the handler failed')
-  expect(reason).toContain(what === 'longer' ? 'longer than' : 'ends at 4 bytes')
+  const [{ reason } = { reason: undefined }] = logger.fieldsOf('request handler failed')
+  expect(reason).toContain(what === 'longer' ? 'longer than' : 'ended after 4 bytes')
 })

@@ -122,5 +122,5 @@ test('an ended WebSocket stream waits for the delivery timeout before dropping a
   await vi.advanceTimersByTimeAsync(DELIVERY_TIMEOUT_MS - 1)
   expect(socket.destroyed).toBe(false)
   await vi.advanceTimersByTimeAsync(1)
-  expect(String(await closed)).toContain('did not take the last bytes')
+  expect(String(await closed)).toContain('waiting for the peer to read the remaining data')
 })

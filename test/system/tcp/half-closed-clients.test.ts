@@ -190,7 +190,7 @@ test("a half-closed client's request is logged with its response status, or as 4
   await second.client.rest()
   const statusOf = ({ request }: LogFields) => (request as { status: number }).status
   await piko.node.log.entry('request', (fields) => statusOf(fields) === 200)
-  const statuses = piko.node.log.injectHeaders('request').map(statusOf)
+  const statuses = piko.node.log.fieldsOf('request').map(statusOf)
   // The others are those that only look at the node.
   expect(statuses.filter((status) => status !== 502)).toEqual([499, 200])
 })

@@ -82,7 +82,7 @@ test('a connection from a trusted load balancer is closed if it has no PROXY hea
   client.send(REQUEST)
   expect(await client.rest()).toBe('')
   await node.log.entry(
-    'connection without a PROXY header closed',
+    'closed a connection that did not start with a PROXY header',
     (fields) => fields['client-ip'] === '127.0.0.1',
   )
   expect(await metricOf(node, 'piko_proxy_protocol_errors_total')).toBe(1)

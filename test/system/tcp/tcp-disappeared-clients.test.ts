@@ -25,7 +25,7 @@ async function comeAndGo(edge: ClusterMember['addresses'], service: RawService):
 }
 
 function cutsOf(log: LogWatch): unknown[] {
-  return log.injectHeaders('grace period is over; cutting what is still in flight')
+  return log.fieldsOf('grace period is over; cutting what is still in flight')
 }
 
 test.each(PLACEMENTS)(

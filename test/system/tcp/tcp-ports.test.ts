@@ -381,8 +381,8 @@ test.each([
 })
 
 test.each([
-  [{ tcp_port_range: '20000-30000' }, /not a range/],
-  [{ tcp_port_range: '2-1' }, /not a range/],
+  [{ tcp_port_range: '20000-30000' }, /not a port range/],
+  [{ tcp_port_range: '2-1' }, /not a port range/],
   [{ tcp_ports: [{ bind_addr: ':20001', endpoint: 'a' }] }, /includes the port 20001/],
   [{ tcp_ports: [{ bind_addr: ':0', endpoint: 'a', tenant: 'b' }] }, /not in upstream.tenants/],
   [{ tcp_ports: ['a', 'b'].map((endpoint) => ({ bind_addr: ':1', endpoint })) }, /cannot both/],

@@ -132,7 +132,7 @@ test('tracing: an agent with its own collector exports its spans directly', asyn
   await piko.node.stop()
   const traceId = ofAgent.named('agent')[0]?.traceId
   for (const { log } of [piko.node, piko.agent]) {
-    expect(log.injectHeaders('request')).toMatchObject([{ request: { trace_id: traceId } }])
+    expect(log.fieldsOf('request')).toMatchObject([{ request: { trace_id: traceId } }])
   }
   expect(pathsOf(ofNode.spans)).toEqual(['GET', 'GET > attempt 1'])
   expect(pathsOf(ofAgent.spans)).toEqual(['agent', 'agent > service'])
@@ -192,11 +192,11 @@ test('tracing: spans that the collector rejects are counted, and the reason is l
   })
   await fetch(`http://127.0.0.1:${piko.proxy.port}/`, { headers: { 'x-piko-endpoint': ENDPOINT } })
   const { log } = piko.node
-  const logged = await log.entry('the collector rejects spans', () => true)
+  const logged = await log.entry('the collector rejected some spans', () => true)
   expect(logged).toEqual({ reason: 'no', dropped: 1 })
   expect(await piko.metric('piko_tracing_spans_dropped_total{reason="rejected"}')).toBe(1)
   expect(await piko.metric('piko_tracing_spans_exported_total')).toBe(3)
-  expect(log.injectHeaders('unsupported value is ignored')).toEqual([
+  expect(log.fieldsOf('ignoring an environment variable with an unsupported value')).toEqual([
     { variable: 'OTEL_EXPORTER_OTLP_PROTOCOL', supported: 'http/protobuf' },
   ])
 })

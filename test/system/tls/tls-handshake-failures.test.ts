@@ -99,7 +99,7 @@ test('forwarding to an admin port with an untrusted certificate returns 502, and
   const options = { path: '/status/upstream/endpoints?forward=n1', tls: setup.connectOptions }
   const answer = await send(second.addresses.admin, options)
   expect(answer.status).toBe(502)
-  const failure = 'could not forward to the admin port of another node'
+  const failure = "failed to forward a request to another node's admin port"
   expect(await second.log.entry(failure, () => true)).toMatchObject({
     reason: expect.stringMatching(/signed by an authority that is not trusted here/) as string,
   })

@@ -131,7 +131,7 @@ test.each(['tunnels', 'connections'])(
 test("a node logs an agent's announcement, and replies with its own features", async () => {
   const { node, url } = await startNode()
   await startListener(url)
-  expect(node.log.injectHeaders('upstream connected')).toEqual([
+  expect(node.log.fieldsOf('upstream connected')).toEqual([
     expect.objectContaining({
       'listener-id': expect.stringMatching(/^[0-9a-f]{32}$/),
       platform: `${process.platform}-${process.arch}`,
@@ -187,11 +187,11 @@ test.each([
     const node = await startServer()
     await handshake(node, fields)
     await node.log.logged('upstream connected')
-    expect(node.log.injectHeaders('x-piko-agent ignored')).toEqual([
+    expect(node.log.fieldsOf('x-piko-agent ignored')).toEqual([
       expect.objectContaining({ 'endpoint-id': ENDPOINT, reason: expect.any(String) }),
     ])
     expect(await metricOf(node, 'piko_upstreams_announcements_ignored_total')).toBe(1)
-    expect(node.log.injectHeaders('upstream connected')[0]).not.toHaveProperty('listener-id')
+    expect(node.log.fieldsOf('upstream connected')[0]).not.toHaveProperty('listener-id')
   },
 )
 

@@ -19,7 +19,7 @@ test('a rejected listener is logged by both the node and the agent, without its 
     reason: '401: endpoint not permitted',
     advice: 'connect.token does not permit "shop"; it permits ["orders"]',
   })
-  expect(node.log.injectHeaders('listener refused')).toEqual([
+  expect(node.log.fieldsOf('listener refused')).toEqual([
     {
       'endpoint-id': 'shop',
       'client-ip': '127.0.0.1',
@@ -82,7 +82,7 @@ test('an agent connects with a key that was published during the JWKS refetch co
   const flags = ['--connect.token', await signToken(signer, {}, 'new')]
   await (await startAgent(addresses.upstream, { port: 9 }, { flags })).log.logged(FINAL)
   const logged = { port: 'upstream', claim: 'kid', found: 'new', expected: '["old"]' }
-  expect(log.injectHeaders('token refused')).toEqual([logged])
+  expect(log.fieldsOf('token refused')).toEqual([logged])
   keys.serve({ new: signer })
   await startAgent(addresses.upstream, { port: 9 }, { flags })
   await log.logged('upstream connected')

@@ -124,7 +124,7 @@ test.each([400, 401, 403, 404, 409])('an agent gives up after a %i from a node',
   const server = await refusing([status], BY_A_NODE)
   const { log } = await startAgent(server.address, { port: 1 })
   await log.logged('refused by the server; giving up')
-  const [entry] = log.injectHeaders('refused by the server; giving up')
+  const [entry] = log.fieldsOf('refused by the server; giving up')
   expect(entry?.['reason']).toContain(`${status}: no`)
   expect(server.dials()).toBe(1)
 })

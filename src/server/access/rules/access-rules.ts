@@ -23,7 +23,7 @@ export class AccessRules {
   readonly methods = new Map<string, AccessMethod>()
   /** The rules created at run time. Updated by `setRuntimeRules`. */
   runtimeRules: readonly AccessRule[] = []
-  /** One problem for each invalid stored rule. */
+  /** The problems to report to the operator: one for each invalid stored rule. */
   faults: readonly Fault[] = []
   private fileRules: readonly AccessRule[]
   private rules: readonly AccessRule[] = []
@@ -57,8 +57,8 @@ export class AccessRules {
         subject: name,
         text: `access rule ${name} is invalid and denies all requests`,
         remedy:
-          'run "piko status access" for the reason, then fix it with "piko admin set-rule" ' +
-          'or "delete-rule"',
+          'run "piko status access" to see why, then fix the rule with "piko admin set-rule" ' +
+            'or remove it with "piko admin delete-rule"',
       }))
     this.rebuildIndex()
   }
@@ -69,8 +69,8 @@ export class AccessRules {
   }
 
   /**
-   * Returns the rules that can apply to an endpoint, up to and including the first one without a
-   * path.
+   * Returns the rules that can apply to an endpoint, in order. The list ends at the first rule
+   * without a path, since that rule matches every request.
    */
   get(routeKey: RouteKey): readonly AccessRule[] {
     if (this.rules.length === 0) return this.rules

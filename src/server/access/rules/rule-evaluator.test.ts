@@ -9,11 +9,11 @@ async function replyOf({
   rule = {},
   request = {},
   caller,
-  isDoubtful: isAddressUnverified = false,
+  isAddressUnverified = false,
   revoked = new RevokedTokens(),
 }) {
   const basic = {
-    identify: () => caller && { way: 'basic', caller },
+    identify: () => caller && { method: 'basic', caller },
     challenge: () => requestError(401, 'password required'),
   }
   const received = { method: 'GET', body: 'none', headers: [], ...request }
@@ -31,7 +31,8 @@ test.each([
   [{ groups: ['dev'] }, 403],
   [{ groups: ['sales'], team: 'red' }, 403],
 ])(
-  'RuleEvaluator: requires one listed value of every claim, so %j gets %i',
+  'RuleEvaluator: every required claim must have one of its allowed values, so the claims %j ' +
+    'get status %i',
   async (claims, status) => {
     const rule = { claims: ['groups: ops', 'groups: dev', 'team: red'] }
     expect(
@@ -41,18 +42,18 @@ test.each([
 )
 
 test.each([
-  ['groups: ops', 'the claim groups of https://id has none'],
-  ['email: a@x', 'the claim email of https://id is missing, or not verified'],
+  ['groups: ops', 'the claim groups of https://id does not match any'],
+  ['email: a@x', 'the claim email of https://id is missing or unverified'],
 ])('RuleEvaluator: the denial for %s mentions the claim', async (pair, detail) => {
   const caller = { issuer: 'https://id', subject: 'ann' }
   expect((await replyOf({ rule: { claims: [pair] }, caller })).detail).toContain(detail)
 })
 
-test('RuleEvaluator: an unverified client IP matches no CIDR range but passes rules without networks', async () => {
+test('RuleEvaluator: an unverified client IP matches no CIDR range but passes rules without an IP allowlist', async () => {
   const [rule, caller] = [{ networks: ['10.0.0.0/8'] }, { subject: 'ann' }]
   expect(await statusOf({ rule, caller })).toBe(200)
-  expect(await statusOf({ rule, caller, isDoubtful: true })).toBe(403)
-  expect(await statusOf({ caller, isDoubtful: true })).toBe(200)
+  expect(await statusOf({ rule, caller, isAddressUnverified: true })).toBe(403)
+  expect(await statusOf({ caller, isAddressUnverified: true })).toBe(200)
 })
 
 test('RuleEvaluator: a revoked caller is challenged for credentials again', async () => {
@@ -69,9 +70,9 @@ test.each([
   ['chunked', [], 401],
   ['none', ['Upgrade', 'websocket'], 401],
   ['none', ['X-HTTP-Method-Override', 'DELETE'], 401],
-])('RuleEvaluator: a preflight with body %s and headers %j gets %i', async (body, more, status) => {
+])('RuleEvaluator: a CORS preflight with body %s and headers %j gets status %i', async (body, more, status) => {
   const headers = ['Origin', 'https://a.test', 'Access-Control-Request-Method', 'PUT', ...more]
-  const request = { method: 'OPTIONS', body, fields: headers }
+  const request = { method: 'OPTIONS', body, headers }
   expect(await statusOf({ rule: { preflight: true }, request })).toBe(status)
 })
 

@@ -25,7 +25,7 @@ export interface RuleEvaluatorOptions {
 /** The reason one of a rule's access methods rejected a request. */
 interface Refusal {
   readonly reply: LocalReply
-  /** Used for logging. */
+  /** The rejected caller, for the access log. */
   readonly caller?: Caller | undefined
 }
 
@@ -51,7 +51,7 @@ export class RuleEvaluator {
     this.options = options
   }
 
-  /** Evaluates the rule. On success, adds the proof that satisfied it to `check`. */
+  /** Evaluates the rule. On success, adds the accepted credentials to `check.proofs`. */
   run(check: AccessCheck, rule: AccessRule): Verdict | Promise<Verdict> {
     if (!this.isInNetworks(check, rule)) return ADDRESS_NOT_ALLOWED
     if (rule.allow.includes('public')) return this.options.token.rejectInvalidToken(check)
@@ -100,7 +100,8 @@ export class RuleEvaluator {
       if (result === undefined || 'status' in result) return next(result && { reply: result })
       const { caller } = result
       if (caller !== undefined && this.options.revoked.has(caller, check.tenantId)) {
-        // A new request gets the challenge instead, so that the browser logs in again.
+        // Only an open connection gets the revocation error. A new request gets an authentication
+        // challenge, so that the browser logs in again.
         return next(check.original && { reply: DENIALS['revoked-token'], caller })
       }
       const refusal = this.checkClaims(result, check, rule)
@@ -141,8 +142,8 @@ export class RuleEvaluator {
     const isUnverified = unmet.name === 'email' && caller?.email === undefined
     const claim = `the claim ${unmet.name}${caller?.issuer ? ` of ${caller.issuer}` : ''}`
     const detail = isUnverified
-      ? `${claim} is missing, or not verified by email_verified or trust_email`
-      : `${claim} has none of the values that the rule requires`
+      ? `${claim} is missing or unverified (see email_verified and trust_email)`
+      : `${claim} does not match any of the values that the rule requires`
     const customReply =
       caller && this.options.methods.get(methodName)?.denial?.(check, caller, rule)
     return { reply: { ...(customReply ?? CLAIMS_NOT_MET), detail }, caller }
@@ -163,7 +164,10 @@ export class RuleEvaluator {
   }
 }
 
-/** A rule created at run time can allow a method that is not configured on this node. */
+/**
+ * Builds the 503 for an access method that is not configured on this node. Rules created at run
+ * time can refer to such a method.
+ */
 function methodNotConfigured(methodName: AccessMethodName): LocalReply {
   return requestError(503, `the rule of this endpoint allows ${methodName}, which this node lacks`)
 }

@@ -24,7 +24,7 @@ test.each([
   ['100/s', 4, 25],
   ['1/s', 4, 1],
 ])(
-  'RuleRates: a rate of %s split across %i processes gives each a burst of %i',
+  'RuleRates: a rate of %s split across %i processes gives each process a burst of %i',
   (rate, processes, count) => {
     const { take } = ratesOf(rate, processes)
     const waits = Array.from({ length: 200 }, () => take('a', 1_234.5))
@@ -38,7 +38,7 @@ test('RuleRates: unknown endpoints share one token bucket', () => {
   expect(rates.size).toBe(2)
 })
 
-test('RuleRates: a full table evicts only fully refilled buckets', () => {
+test('RuleRates: at capacity, only fully refilled token buckets are evicted', () => {
   const { rates, take } = ratesOf('1/m')
   for (let i = 0; i < BUCKETS_MAX + 10; i++) take(`served-${i}`, 0)
   expect(rates.size).toBe(BUCKETS_MAX + 1)

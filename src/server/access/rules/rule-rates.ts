@@ -22,7 +22,10 @@ const SWEEP_MS = 1_000
  */
 export class RuleRates {
   private readonly options: RuleRatesOptions
-  /** Keyed by the rule's content, so that a config reload does not refill the buckets. */
+  /**
+   * The token buckets. Keys are derived from the rule's content, so a config reload does not refill
+   * them.
+   */
   private readonly buckets = new Map<string, number>()
   private lastSweepMs = Number.NEGATIVE_INFINITY
 

@@ -18,8 +18,8 @@ export interface RuleSelection {
 }
 
 export const SELECTION_REASONS = {
-  'first-match': 'it is the first rule that matches',
-  'no-match': 'no rule matches, so proxy.auth decides',
+  'first-match': 'this is the first matching rule',
+  'no-match': 'no rule matches, so proxy.auth applies',
   'odd-path':
     'services may interpret this path differently, so every rule that could match applies',
   'other-protocol': 'the upgraded protocol could reach any path, so every rule applies',

@@ -29,26 +29,26 @@ test.each([
 )
 
 test.each([
-  ['a rule for all endpoints', [{}], false, 'acme, zeta open to everyone'],
+  ['a rule for all endpoints', [{}], false, 'acme, zeta are open to everyone'],
   [
     'a rule for all endpoints and proxy.auth keys',
     [{}],
     true,
-    'acme, zeta open to every valid token',
+    'acme, zeta are open to every valid token',
   ],
-  ['a rule for some tenants', [{}, { tenant: 'a*' }], false, 'of zeta open'],
+  ['a rule for some tenants', [{}, { tenant: 'a*' }], false, 'of zeta are open'],
   ['a rule for a path of all tenants', [{}, { tenant: '*', path: '/a' }], false, 'acme, zeta'],
   ['a rule for an endpoint of all tenants', [{}, { tenant: '*', endpoint: 'a' }], false, 'acme'],
   ['a rule for all tenants', [{}, { tenant: '*' }], false, undefined],
   ['a rule that is no stricter than proxy.auth', [{ allow: ['token'] }], true, undefined],
   ['a public rule', [{ allow: ['public'] }], false, undefined],
   ['a rule for one endpoint', [{ endpoint: 'wiki' }], false, undefined],
-])('findRuleGaps: checks tenant coverage with %s', (_, rules, hasKeys, words) => {
+])('findRuleGaps: warns only about tenants that no access rule covers, given %s', (_, rules, hasKeys, words) => {
   const expected = words === undefined ? [] : [expect.stringContaining(words)]
   expect(gapsOf(rules, { hasKeys, tenantIds: ['acme', 'zeta'] })).toEqual(expected)
 })
 
-test('piko config check reports rule gaps, and tenant gaps only if tenant namespaces are enabled', async () => {
+test('"piko config check" warns about gaps in access rules, and about uncovered tenants only if tenant namespaces are enabled', async () => {
   const access = [{ endpoint: '*', allow: ['public'], networks: ['10.0.0.0/8'] }]
   const tenants = [{ id: 'acme', auth: { hmac_secret_key: 'k'.repeat(32) } }]
   for (const hasNamespaces of [true, false]) {
@@ -58,6 +58,6 @@ test('piko config check reports rule gaps, and tenant gaps only if tenant namesp
     const { code, stdout, stderr } = await runPiko(['config', 'check', 'server', file])
     expect(code).toBe(0)
     expect(stdout + stderr).toContain('overlap proxy.trusted_proxies')
-    expect((stdout + stderr).includes('matches no endpoint of a tenant')).toBe(hasNamespaces)
+    expect((stdout + stderr).includes('does not match tenant endpoints')).toBe(hasNamespaces)
   }
 })

@@ -11,7 +11,7 @@ export function* findShadowedAccessRules(rules: readonly AccessRule[]): Generato
     const first = covers.findIndex((isCovered) => isCovered(rule))
     if (first < 0 || first >= i) continue
     const winner = formatRuleName(rules[first] as AccessRule, first)
-    yield { at: 'access', text: `${formatRuleName(rule, i)} never applies: ${winner} overrides it` }
+    yield { at: 'access', text: `${formatRuleName(rule, i)} never applies: it is shadowed by ${winner}` }
   }
 }
 
@@ -23,12 +23,12 @@ export function* findUnusableTenantRules(
   if (tenantNamespaces !== false) return
   for (const [i, rule] of rules.entries()) {
     if (rule.tenant === '') continue
-    const cause = 'without upstream.tenant_namespaces no endpoint belongs to a tenant'
+    const cause = 'it specifies a tenant, but upstream.tenant_namespaces is disabled'
     yield { at: 'proxy', text: `access: ${formatRuleName(rule, i)} never applies: ${cause}` }
   }
 }
 
-/** The settings outside the rules that affect whether the rules keep anyone out. */
+/** The other proxy settings that affect how restrictive the access rules really are. */
 export interface RuleContext {
   readonly trustedProxies: readonly string[]
   /** Whether `proxy.auth` has keys. */
@@ -62,9 +62,9 @@ function* findProxyOverlaps(
   )
   if (names.length === 0) return
   yield (
-    `the networks of ${formatNames(names)} overlap proxy.trusted_proxies: a proxy that does not ` +
-      'forward the client IP gives all its clients access, and a host in both lists can spoof ' +
-      'any address; keep the two lists disjoint'
+    `the "networks" of ${formatNames(names)} overlap proxy.trusted_proxies. A proxy that ` +
+      'does not forward the client IP would give all its clients access, and a host in both ' +
+      'lists could spoof any IP. Remove the overlap'
   )
 }
 
@@ -86,11 +86,10 @@ function* findUncoveredTenants(
     const uncoveredIds = tenantIds.filter((id) => !patterns.some((pattern) => pattern.test(id)))
     if (uncoveredIds.length === 0) continue
     yield (
-      `${formatRuleName(rule, rules.indexOf(rule))} does not ` +
-        'match tenant endpoints, which leaves ' +
-        `those of ${formatNames(uncoveredIds)} open to ` +
-        `${hasKeys ? 'every valid token' : 'everyone'}; add a ` +
-        'rule for the endpoint "*" and the tenant "*"'
+      `${formatRuleName(rule, rules.indexOf(rule))} does not match tenant endpoints, so the ` +
+        `endpoints of ${formatNames(uncoveredIds)} are open to ` +
+        `${hasKeys ? 'every valid token' : 'everyone'}; add a rule with endpoint "*" and ` +
+        'tenant "*"'
     )
     return
   }
@@ -110,13 +109,16 @@ function formatNames(names: readonly string[]): string {
   return names.slice(0, NAMES_MAX).join(', ') + more
 }
 
-/** Reports rules that allow `token`, for a port that has no keys to verify tokens with. */
+/**
+ * Reports rules that allow `token`. Called only when `proxy.auth` has no keys to verify tokens
+ * with.
+ */
 export function* findTokenRulesWithoutKeys(rules: readonly AccessRule[]): Generator<Diagnostic> {
   for (const [i, rule] of rules.entries()) {
     if (!rule.allow.includes('token')) continue
     yield {
       at: 'access',
-      text: `${formatRuleName(rule, i)} allows token, but proxy.auth has no keys`,
+      text: `${formatRuleName(rule, i)} allows "token", but proxy.auth has no keys`,
     }
   }
 }

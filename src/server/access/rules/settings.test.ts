@@ -9,7 +9,7 @@ import { findUnusableTenantRules, findShadowedAccessRules } from './rule-warning
 const rulesOf = (...access: object[]) => loadValue(proxySection, { access }).access
 
 test.each([
-  [{ allow: ['token'] }, 'rule 1 (a) allows token, but proxy.auth has no keys'],
+  [{ allow: ['token'] }, 'rule 1 (a) allows "token", but proxy.auth has no keys'],
   [{ allow: ['anyone'] }, 'unsupported'],
   [{ allow: ['basic'] }, 'basic needs users_file'],
   [{ allow: ['forward'] }, 'forward needs forward_url'],
@@ -37,7 +37,7 @@ test.each([
   [{ path: '/api/*' }, 'no wildcards'],
   [{ path: '/a/../b' }, 'must be plain'],
   [{ path: '/a%20b' }, 'must be plain'],
-])('rejects a rule with %j', (rule, message) => {
+])('rejects an access rule with %j', (rule, message) => {
   expect(() => rulesOf({ endpoint: 'a', ...rule })).toThrow(message)
 })
 
@@ -59,8 +59,8 @@ test('findShadowedAccessRules: warns about a rule that an earlier rule fully sha
     { endpoint: 'www' },
   )
   expect([...findShadowedAccessRules(rules)]).toMatchObject([
-    { text: 'rule 3 (App-a /api/v1) never applies: rule 1 (app-* /api) overrides it' },
-    { text: 'rule 6 (www) never applies: rule 4 (*) overrides it' },
+    { text: 'rule 3 (App-a /api/v1) never applies: it is shadowed by rule 1 (app-* /api)' },
+    { text: 'rule 6 (www) never applies: it is shadowed by rule 4 (*)' },
   ])
   expect([...findUnusableTenantRules(rules, false)]).toHaveLength(1)
   expect([...findUnusableTenantRules(rules, undefined)]).toEqual([])

@@ -11,7 +11,7 @@ import { parseClaimConditions, validateClaimPair } from './claim-conditions.ts'
 import { validatePathPrefix } from '../../../http/request-path.ts'
 import { endpointPatternError, tenantPatternError } from './rule-patterns.ts'
 
-/** The valid values of `allow`. */
+/** The access methods that a rule's `allow` setting can list. */
 export const ACCESS_METHOD_NAMES = [
   'public',
   'token',
@@ -38,7 +38,7 @@ const RESERVED_HEADERS = new RegExp(
   'i',
 )
 
-/** RFC 6749 §3.3 */
+/** Matches a valid OAuth scope (RFC 6749 §3.3). */
 const SCOPE = /^[\x21\x23-\x5b\x5d-\x7e]+$/
 
 /**
@@ -48,7 +48,7 @@ const SCOPE = /^[\x21\x23-\x5b\x5d-\x7e]+$/
 export function claimList(ifEmpty: IfEmpty, help: string): List<string> {
   const of = text({
     ifEmpty: 'refused',
-    help: 'A claim and a value.',
+    help: 'A claim name and an accepted value.',
     allowed: 'name: value',
     check: validateClaimPair,
   })
@@ -115,22 +115,23 @@ const ruleFields = {
   }),
   usersFile: path({
     ifEmpty: 'harmless',
-    help: 'For basic: an htpasswd file, as written by htpasswd -B.',
+    help: 'Path to an htpasswd file, as written by htpasswd -B. Used by the "basic" method.',
   }),
   forwardUrl: url({
     ifEmpty: 'harmless',
-    help: 'For forward: URL of the auth server that is consulted for each request.',
+    help: 'URL of the auth server that checks each request. Used by the "forward" method.',
   }),
   forwardHeaders: list({
     ifEmpty: 'harmless',
     of: text({ ifEmpty: 'refused', help: 'A header name.', check: validateForwardHeader }),
     help:
-      "For forward: headers to copy from the auth server's response to the service, such as " +
-      'Authorization. Client headers with these names are removed.',
+      "Headers to copy from the auth server's response into the request to the service, such " +
+        'as Authorization. Client headers with these names are removed. Used by the "forward" ' +
+        'method.',
   }),
   audiences: list({
     ifEmpty: 'harmless',
-    help: "For oauth: audiences to accept in addition to the endpoint's URL.",
+    help: 'Token audiences to accept in addition to the endpoint\'s URL. Used by the "oauth" method.',
   }),
   scopes: list({
     ifEmpty: 'refused',
@@ -139,7 +140,7 @@ const ruleFields = {
       help: 'A scope.',
       check: (scope) => (SCOPE.test(scope) ? undefined : 'not a scope'),
     }),
-    help: 'For oauth: required scopes. The token must have all of them.',
+    help: 'Required scopes; the token must have all of them. Used by the "oauth" method.',
   }),
 }
 
@@ -153,8 +154,8 @@ export const accessRuleSection = section(ruleFields, {
   check: (rule) => validateRule(rule),
   *advise({ endpoint }) {
     if (!/[\s;|]/.test(endpoint)) return
-    const remedy = 'for several, write one rule for each'
-    yield { at: 'endpoint', text: `endpoint matches the one id "${endpoint}"; ${remedy}` }
+    const remedy = 'to match several endpoints, write a separate rule for each'
+    yield { at: 'endpoint', text: `endpoint "${endpoint}" is treated as a single id; ${remedy}` }
   },
   *checkFiles({ usersFile }) {
     if (usersFile === '') return
@@ -185,7 +186,7 @@ export function getRuleScopes(rule: AccessRule): readonly RuleScope[] {
   return rule.invalid?.closes ?? [rule]
 }
 
-/** `proxy.access` */
+/** The `proxy.access` setting. */
 export const accessSetting = items(accessRuleSection, {
   ifEmpty: 'deliberate',
   reload: true,

@@ -43,7 +43,7 @@ function compilePathPattern(path: string): RegExp {
   return new RegExp(`^${path.replaceAll(/\{(\w+)\}/g, '(?<$1>[^/]+)')}$`)
 }
 
-/** Returns undefined if the percent-encoding is malformed. */
+/** Percent-decodes the path parameters. Returns undefined if the encoding is malformed. */
 function decodePathParams(
   groups: Readonly<Record<string, string>>,
 ): [string, string][] | undefined {

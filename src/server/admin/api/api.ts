@@ -29,9 +29,15 @@ export interface ApiOptions {
   readonly logger: Logger
 }
 
-/** Large enough for a 64 KiB shared record even if every character is escaped. */
+/**
+ * Maximum request body size. It fits a 64 KiB shared record even if every character is
+ * JSON-escaped.
+ */
 const BODY_BYTES_MAX = 512 * 1024
-/** `JSON.parse` accepts any nesting depth, but `JSON.stringify` can overflow the call stack. */
+/**
+ * Maximum nesting depth of a request body. `JSON.parse` accepts any depth, but `JSON.stringify` can
+ * overflow the call stack.
+ */
 const BODY_DEPTH_MAX = 100
 
 type AuditFields = Readonly<Record<string, string>>
@@ -196,7 +202,7 @@ function routeErrorReply(requestLine: string, methods: readonly string[]): Reply
 }
 
 interface CallerRules {
-  /** Whether the port has no authentication. */
+  /** Whether authentication is disabled on the admin port. */
   readonly isOpen: boolean
   /** Whether the port is bound to a loopback address. */
   readonly isLoopbackPort: boolean
@@ -213,9 +219,10 @@ const INDIRECT_REQUEST_ERROR =
   'another name than localhost: use localhost or 127.0.0.1 in the URL'
 
 /**
- * Returns an error if the caller may not use an operation with this scope, otherwise undefined. Any
- * token has already been verified. Without authentication, any host that can reach the port is a
- * caller, so operations that expose requests or make changes are restricted to the local machine.
+ * Returns an error if the caller may not use operations with this scope, otherwise undefined. The
+ * caller's token, if any, has already been verified. If authentication is disabled, anyone who can
+ * reach the port can call the API, so operations that expose request data or make changes are
+ * restricted to the local machine.
  */
 export function authorizeCaller(
   request: OriginRequest,

@@ -1,19 +1,21 @@
 import type { Writable } from 'node:stream'
 
-/** Proxies and browsers may treat a connection that is idle for longer as dead. */
+/** Interval between heartbeats, which keep proxies and browsers from closing an idle stream. */
 const HEARTBEAT_INTERVAL_MS = 15_000
 
 /** Maximum number of bytes buffered for a slow client. */
 const BUFFERED_BYTES_MAX = 1024 * 1024
 
-/** How long a client that is disconnected for being slow gets to read the buffered events. */
+/**
+ * Time that a slow client is given to read the buffered events before its connection is destroyed.
+ */
 const CLOSE_TIMEOUT_MS = 5_000
 
 /** Response headers for an event stream. */
 export const EVENT_STREAM_HEADERS = {
   'content-type': 'text/event-stream',
   'cache-control': 'no-store',
-  // Otherwise nginx holds events back until its buffer is full.
+  // Disable nginx's response buffering, which would delay events.
   'x-accel-buffering': 'no',
 } as const
 
@@ -42,7 +44,8 @@ export class EventStream<Data> {
     this.lastEventId = lastEventId
     this.heartbeat = setInterval(() => this.write(':\n\n'), HEARTBEAT_INTERVAL_MS)
     body.once('close', () => this.stop())
-    // Send a comment right away, because some clients and proxies wait for the first body bytes.
+    // Send an SSE comment line right away, because some clients and proxies wait for the first body
+    // bytes.
     body.write(':\n\n')
   }
 
@@ -60,8 +63,8 @@ export class EventStream<Data> {
   }
 
   /**
-   * Resolves when the write buffer has drained or the client has disconnected. For senders that can
-   * honor backpressure.
+   * Resolves when the write buffer has drained or the client has disconnected. Await this to honor
+   * backpressure.
    */
   async drained(): Promise<void> {
     const { body } = this
@@ -75,7 +78,7 @@ export class EventStream<Data> {
     })
   }
 
-  /** Calls `closed` when the stream closes, or immediately if it is already closed. */
+  /** Calls `callback` when the stream closes, or immediately if it is already closed. */
   onClose(closed: () => void): void {
     if (this.isOpen) this.body.once('close', closed)
     else closed()

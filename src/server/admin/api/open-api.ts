@@ -101,8 +101,8 @@ function buildParameters(schemas: PropertySchemas, location: 'path' | 'query'): 
 }
 
 /**
- * Collects titled schemas as reusable OpenAPI components. They allow additional properties, because
- * later versions may add properties to a response.
+ * Collects schemas that have a title as reusable OpenAPI components. The components allow
+ * additional properties, because later versions may add properties to a response.
  */
 class Components {
   readonly schemas: Record<string, Json> = {}

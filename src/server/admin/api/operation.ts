@@ -62,7 +62,10 @@ export interface OperationMetadata<
   readonly query?: Query & Inputs
   /** Schema of the required JSON request body. */
   readonly body?: Input<Body>
-  /** Selects which parts of the body go into the audit log, since the body may contain secrets. */
+  /**
+   * Returns the body properties to write to the audit log. The whole body is never logged, because
+   * it may contain secrets.
+   */
   auditFields?(body: Body): Readonly<Record<string, string>>
 }
 
@@ -179,13 +182,13 @@ function toApiError(error: unknown): ApiError {
   if (error instanceof RecordError)
     return new ApiError(RECORD_ERROR_STATUS[error.code], error.message)
   if (!(error instanceof NodeCallError)) throw error
-  // `failed` means that the remote node responded with an error.
+  // The code `failed` means that the remote node responded with an error.
   return new ApiError(error.code === 'failed' ? 409 : 502, error.message)
 }
 
 /**
- * Returns an error if a reachable peer lacks `feature`. Guards writes that older nodes would
- * misinterpret.
+ * Returns a 409 error if a reachable peer does not support `feature`. Call this before a write that
+ * older nodes would misinterpret.
  */
 export function checkPeersSupport(
   table: ClusterTable,

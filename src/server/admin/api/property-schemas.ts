@@ -21,14 +21,14 @@ export const WRITE_RESULT_PROPERTIES = {
   ),
   missing_nodes: optional(
     list(
-      'Nodes that do not enforce the change yet and will fetch it later. Omitted if all ' +
-        'nodes have it.',
+      'Nodes that have not applied the change yet. They will fetch it later. Omitted if all ' +
+        'nodes have applied it.',
       missingNode,
     ),
   ),
   warnings: optional(
     list(
-      'Reasons why the change may not have its full effect. Usually omitted.',
+      'Reasons why the change may not take full effect. Omitted if there are none.',
       text('A warning.'),
     ),
   ),

@@ -76,7 +76,10 @@ export function time(description: string): Input<string> {
   return { isInput: true, json: { type: 'string', format: 'date-time', description } }
 }
 
-/** The largest offset from the Unix epoch that a Date can hold. Imported records may exceed it. */
+/**
+ * The largest offset from the Unix epoch that a Date can hold. Timestamps in imported records may
+ * exceed it.
+ */
 const DATE_MAX_MS = 8.64e15
 
 /** Formats Unix time in ms as the value for a `time` schema. */
@@ -146,17 +149,17 @@ export function optional<Type extends Schema>(schema: Type): Type & { readonly i
 }
 
 /**
- * Rejects an empty value, including an empty element of a list or map. Clients often send these
- * when a variable is unset, so use this for any input that restricts access or limits the scope of
- * a write.
+ * Wraps a schema to reject empty values, including empty elements of a list or map. Scripts often
+ * send an empty value by mistake when a variable is unset. Use this for any input that restricts
+ * access or limits the scope of a write.
  */
 export function nonEmpty<Value>({ json }: Schema<Value>): Input<Value> {
   return { isInput: true, json: requireNonEmpty(json) }
 }
 
 /**
- * Allows an empty value. Use this only if an empty value grants no more than any other value, or if
- * the operation rejects it itself.
+ * Wraps a schema to allow empty values. Use this only if an empty value cannot widen access, or if
+ * the operation itself rejects empty values.
  */
 export function mayBeEmpty<Value>({ json }: Schema<Value>): Input<Value> {
   return { isInput: true, json }

@@ -29,7 +29,7 @@ function passing(messages: readonly Buffer[], count: number): number {
   return start
 }
 
-test('forwards complete messages immediately, and partial messages only if they are large', () => {
+test('forwards complete gRPC messages immediately, and partial messages only if they are large', () => {
   fc.assert(
     fc.property(lengths, sizes, (messageLengths, pieceSizes) => {
       const messages = messageLengths.map(message)

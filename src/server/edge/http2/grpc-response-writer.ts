@@ -13,7 +13,10 @@ import { Http2ResponseWriter } from './http2-response-writer.ts'
  * REFUSED_STREAM, which makes clients retry the call (gRPC's PROTOCOL-HTTP2, "Errors").
  */
 export class GrpcResponseWriter extends Http2ResponseWriter {
-  /** Set once the head is sent, if the service responded with gRPC. */
+  /**
+   * Buffers partial gRPC messages. Created when the head is sent, and only if the service responded
+   * with gRPC.
+   */
   private messages: GrpcMessageBuffer | undefined
   /**
    * Bytes promised by Content-Length that have not been sent yet. Trailers can be sent only when

@@ -177,7 +177,7 @@ test('Http2Connection: an oversized head gets a 431, even on the first request',
   expect([requests.length, heard]).toEqual([1, ['refused: request head too large']])
 })
 
-test('Http2Connection: completed requests raise the per-iteration dispatch limit, and resets lower it', async () => {
+test('Http2Connection: the number of requests dispatched per event-loop iteration rises with completed requests and falls with resets', async () => {
   const { socket, requests, send } = connected()
   await settled()
   /** Sends a batch of requests. Returns the most that were dispatched in one iteration. */
@@ -200,7 +200,7 @@ test('Http2Connection: completed requests raise the per-iteration dispatch limit
   expect(await burst(idsFrom(401, 10))).toBe(1)
 })
 
-test('Http2Connection: a request that is reset in the same read is never dispatched', async () => {
+test('Http2Connection: a request is never dispatched if its RST_STREAM arrives in the same socket read', async () => {
   const { requests, heard, send } = connected()
   for (const ids of [idsFrom(1, 250), idsFrom(501, 250)]) {
     await send(...ids.map((id) => get(id)), ...ids.map(reset))
@@ -297,7 +297,7 @@ test('Http2Connection: destroys a closing connection whose final bytes are never
   expect(socket.destroyed).toBe(true)
 })
 
-test('Http2Connection: reports to the request why the node reset it', async () => {
+test('Http2Connection: passes the reason to the request when the node resets its stream', async () => {
   const { heard, send, socket } = connected()
   await send(post(1), post(3), post(5), post(7))
   await settled()
@@ -316,7 +316,7 @@ test('Http2Connection: reports to the request why the node reset it', async () =
   expect(heard).toEqual(['done', 'done'])
 })
 
-test('Http2Connection: buffers a body within the budget and sends WINDOW_UPDATE once it is read', async () => {
+test('Http2Connection: buffers a request body within the buffer budget and sends WINDOW_UPDATE once it is read', async () => {
   const { budget, send, sent, last } = connected()
   await send(post(1), ...upload(1, 256))
   expect([await sent(), budget.heldBytes]).toEqual([[], 256 * KIB])
@@ -324,7 +324,7 @@ test('Http2Connection: buffers a body within the budget and sends WINDOW_UPDATE 
   expect([await sent(), budget.heldBytes]).toEqual([Array(2).fill('WINDOW 1 131072'), 0])
 })
 
-test('Http2Connection: releases the budget of a complete body that is never read', async () => {
+test('Http2Connection: releases the buffer budget used by a fully received body that is never read', async () => {
   const { budget, send, last } = connected()
   await send(post(1), frames.data(1, 'unread', { end: true }))
   respond(last()).end([])
@@ -386,7 +386,7 @@ test('Http2Connection: a small body chunk does not retain the whole read buffer'
   expect(sizes).toEqual([1])
 })
 
-test('Http2Connection: a draining node serves the first request and one that races with GOAWAY', async () => {
+test("Http2Connection: a draining node serves a connection's first request and a request that races with GOAWAY", async () => {
   const { connection, requests, send, sent } = connected()
   connection.leave()
   expect(await sent()).toEqual([])

@@ -25,7 +25,10 @@ import { withDate } from './http2-response-writer.ts'
 export interface Http2ConnectionHandler {
   /** Called when a request head has arrived. The body may still be in transit. */
   request(request: ClientRequest): void
-  /** Called when a client error closes the connection, or a request that was not dispatched yet. */
+  /**
+   * Called when a client's protocol error closes the connection, or closes a stream before its
+   * request was dispatched.
+   */
   refused(socket: Socket, cause: Pick<CloseCause, 'kind' | 'detail'>): void
   /** Called when a head, or the first SETTINGS frame, does not arrive within `headTimeoutMs`. */
   headTimedOut(socket: Socket): unknown
@@ -91,7 +94,7 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
   private readonly uploadBudgetKey: string
   private readonly isExempt: boolean
   private limits: Http2Limits
-  /** True while the connection waits for event-loop time or for buffer memory. */
+  /** True while the client is throttled for exceeding its CPU time or buffer memory quota. */
   private isThrottled = false
   /** The unprocessed remainder of a large read. The socket is paused until it is consumed. */
   private unread: Uint8Array = NO_BYTES
@@ -100,15 +103,16 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
   private pendingFlushes: Flushable[] = []
   private isFlushScheduled = false
   /**
-   * Starts at 1, as for HTTP/1.1. Each completed exchange adds one, and each reset subtracts one.
+   * How many requests may be dispatched per event-loop iteration. Starts at 1, as for HTTP/1.1,
+   * grows by one with each completed request, and shrinks by one with each stream reset.
    */
   private requestsPerTurn = 1
   private hasServed = false
   private isLeaving = false
   private idleSinceMs = performance.now()
   /**
-   * The stream whose head is incomplete, and since when. Stream 0 stands for the first SETTINGS
-   * frame.
+   * The stream whose headers are still incomplete, and when the wait began. Id 0 means that the
+   * first SETTINGS frame has not arrived yet.
    */
   private pendingHead: { readonly id: number; readonly sinceMs: number } | undefined
 
@@ -143,8 +147,8 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
   }
 
   /**
-   * Sends GOAWAY to move the client to another connection (RFC 9113 §6.8). On a new connection this
-   * waits until the first request, or the client would just keep reconnecting.
+   * Sends GOAWAY so that the client reconnects (RFC 9113 §6.8). On a new connection, GOAWAY is
+   * delayed until the first request arrives, to avoid a reconnect loop.
    */
   leave(): void {
     this.isLeaving = true
@@ -169,7 +173,7 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
     core.tick(nowMs)
     if (this.hasHeadTimedOut(nowMs)) {
       this.handler.headTimedOut(this.socket)
-      core.fail({ kind: 'local', code: ErrorCode.none, detail: 'a head did not arrive in time' })
+      core.fail({ kind: 'local', code: ErrorCode.none, detail: 'timed out waiting for request headers' })
     } else if (
       core.streamCount === 0 &&
       idleTimeoutMs > 0 &&
@@ -294,7 +298,10 @@ export class Http2Connection implements ServerHost, RequestConnection, Flushable
     return true
   }
 
-  /** Whether the client's buffered uploads must drain to their services before more is read. */
+  /**
+   * Whether the client has too much upload data buffered. Reading pauses until the services have
+   * consumed it.
+   */
   private get isOverUploadBudget(): boolean {
     if (this.isExempt || this.core.heldBytes === 0 || this.queuedRequests.length > 0) return false
     return this.limits.budget.isThrottled(this.uploadBudgetKey)

@@ -41,14 +41,16 @@ export class Http2Connections implements Ticking {
     if (this.isLeaving) connection.leave()
   }
 
-  /** Asks all clients to reconnect, and keeps serving the existing connections in the meantime. */
+  /**
+   * Starts draining: sends GOAWAY to all clients, and keeps serving requests until they reconnect.
+   */
   leave(): void {
     if (this.isLeaving) return
     this.isLeaving = true
     for (const connection of this.connections) connection.leave()
   }
 
-  /** Undoes `leave` for new connections. */
+  /** Cancels draining: new connections no longer receive a GOAWAY. */
   stay(): void {
     this.isLeaving = false
   }

@@ -1,7 +1,7 @@
 import { type ConnectionConfig, DEFAULT_CONNECTION_CONFIG } from '../../../http2/config.ts'
 import type { BufferBudget } from '../../../mux/buffer-budget.ts'
 
-/** The memory limits for uploads. The budget is shared with tunnel streams. */
+/** The memory limits for HTTP/2 uploads. Uploads and tunnel streams share one buffer budget. */
 export interface UploadMemory {
   readonly budget: BufferBudget
   readonly windowBytesMax: number
@@ -40,7 +40,8 @@ export function buildConnectionConfig(
   return {
     streamsMax: limits.maxConcurrentStreams,
     headBytesMax: limits.headBytesMax,
-    // Headers are counted after cookies have been joined. Until then, only the byte limit applies.
+    // The header count is checked later, after Cookie headers have been joined. Only the byte limit
+    // applies here.
     headersMax: Number.POSITIVE_INFINITY,
     windowBytes,
     windowBytesMax: limits.windowBytesMax,

@@ -47,7 +47,10 @@ interface ReceivedRequest {
   readonly headersMax: number
 }
 
-/** The reply to log for each reason the node may reset a stream. It is never sent to the client. */
+/**
+ * Maps each cause of a stream reset to the error that is recorded in logs. These errors are never
+ * sent to the client.
+ */
 const RESET_REPLIES = {
   'peer-reset': undefined,
   'peer-go-away': undefined,
@@ -119,8 +122,8 @@ export class Http2Request implements ClientRequest, Flushable {
   }
 
   /**
-   * Reports the close to the exchange. This is deferred because the exchange's own write may have
-   * caused it.
+   * Notifies the exchange that the stream has closed. The notification is deferred, because a write
+   * by the exchange itself may have closed the stream.
    */
   flushTurn(): void {
     if (this.resetReply !== undefined) this.inFlight?.reply(this.resetReply)
@@ -223,7 +226,9 @@ class Http2RequestBody implements RequestBody {
   private handler: BodyHandler | undefined
   /** Chunks that arrived while the body was paused or had no reader. */
   private bufferedChunks: Uint8Array[] = []
-  /** Set from the end of the body until the handler has been notified. */
+  /**
+   * The request trailers. Set when the body ends, and cleared once the handler has been notified.
+   */
   private trailers: RawHeaders | undefined
   private isDelivering = false
   private isDiscarded = false

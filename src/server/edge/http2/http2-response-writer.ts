@@ -11,8 +11,8 @@ import { renderReply, type LocalReply } from '../../../net/http/local-reply.ts'
 import type { Flushable } from '../../../net/loop/batch-flusher.ts'
 
 /**
- * A first chunk up to this size is buffered until the end of the event-loop iteration, in case its
- * frame can carry END_STREAM.
+ * The maximum size of a first body chunk that is buffered until the end of the event-loop
+ * iteration. If the response ends by then, its DATA frame can carry END_STREAM.
  */
 const BUFFERED_BYTES_MAX = 4_096
 
@@ -78,7 +78,8 @@ export class Http2ResponseWriter implements ResponseWriter, Flushable {
 
   sendReply(reply: LocalReply): SentResponse {
     const { status, resetCode = ErrorCode.internal } = reply
-    // INTERNAL_ERROR says no more than a 502, so send the 502, which browsers can display.
+    // Send a 502 instead of forwarding an INTERNAL_ERROR reset. It carries the same information,
+    // and browsers can display it.
     if (resetCode !== ErrorCode.internal) return this.sendReset(status, resetCode)
     const { headers, body } = renderReply(reply)
     this.head({ status, headers })

@@ -7,7 +7,7 @@ import { matchHostPath } from '../../hosts/host-paths.ts'
 import { isAuthEnabled } from '../../../auth/settings.ts'
 import type { NodeServices } from '../feature.ts'
 
-/** The hypothetical request that an operator wants explained. */
+/** A hypothetical request for which an operator wants to know which access rules apply. */
 export interface ExplainQuery {
   /** A full URL, or just a path if `endpoint` is given. */
   readonly url: string
@@ -18,11 +18,11 @@ export interface ExplainQuery {
 export interface Explanation {
   readonly endpointId: string
   readonly tenantId: string
-  /** The request target as the service would receive it. */
+  /** The request target (path and query) as the upstream service would receive it. */
   readonly target: string
   /** For a host with path-based routing, the path prefix that selected the endpoint. */
   readonly hostPath: string | undefined
-  /** All rules that can apply to some request for the endpoint. */
+  /** All access rules that match the endpoint, regardless of the request. */
   readonly rules: readonly AccessRule[]
   readonly applied: readonly AccessRule[]
   readonly why: string
@@ -39,10 +39,10 @@ const URL_PATTERN = /^(?:https?:\/\/([^/?#@]+))?([/?].*)?$/is
 const CALLER_DESCRIPTIONS = {
   public: 'everybody',
   token: 'callers with a token',
-  login: 'browsers that logged in',
+  login: 'logged-in browsers',
   oauth: 'callers with an OAuth token',
   basic: 'callers with a password',
-  forward: 'callers whom the forward server accepts',
+  forward: 'callers accepted by the forward auth server',
 } as const satisfies Record<AccessMethodName, string>
 
 /**
@@ -99,7 +99,7 @@ export function explain(node: NodeServices, query: ExplainQuery): Explanation | 
   return { endpointId, tenantId, target, hostPath, rules, applied: choice.rules, why, admits }
 }
 
-/** Returns a human-readable description of who a rule allows. */
+/** Returns a human-readable description of who is allowed by a rule. */
 export function describeAllowed(rule: AccessRule): string {
   const { allow, networks, rate, scopes } = rule
   if (allow.length === 0) return 'nobody'

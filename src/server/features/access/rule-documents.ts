@@ -21,8 +21,8 @@ import {
 import { describeAllowed } from './explanation.ts'
 
 /**
- * The API schema for the settings of a `proxy.access` rule. The properties listed here override the
- * generated ones with their own limits or formats.
+ * The API schema for the settings of a `proxy.access` rule. Most properties are generated from the
+ * configuration schema. Those listed here need different limits or formats in the API.
  */
 export const RULE_SETTINGS = {
   ...settingsToSchemas(accessRuleSection),
@@ -32,7 +32,7 @@ export const RULE_SETTINGS = {
     }),
   ),
   tenant: optional(
-    nonEmpty(text('The tenant of those endpoints; `*` matches any characters.', { maxLength: 64 })),
+    nonEmpty(text('The tenant that the rule applies to; `*` matches any characters.', { maxLength: 64 })),
   ),
   path: optional(
     nonEmpty(
@@ -68,7 +68,8 @@ export const ruleSchema = object(
     ),
     admits: text('A human-readable description of who is allowed.'),
     invalid: optional(
-      text('Why the node considers this stored rule invalid. An invalid rule denies everyone.'),
+      text('The validation error, if this stored rule is invalid. An invalid rule denies all ' +
+        'requests.'),
     ),
     ...RULE_SETTINGS,
   },

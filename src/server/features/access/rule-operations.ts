@@ -31,7 +31,7 @@ const explanation = object('AccessExplanation', 'The access rules that apply to 
   admits: text('A human-readable description of who is allowed.'),
   applied: list('The numbers of the rules that the request must satisfy.', integer('')),
   why: text('A human-readable explanation of why these rules apply.'),
-  rules: list('All rules that can apply to some request for the endpoint.', ruleSchema),
+  rules: list('All access rules that match the endpoint, regardless of the request.', ruleSchema),
 })
 
 export type ExplanationDocument = InferValue<typeof explanation>
@@ -60,9 +60,9 @@ const listAccessRules = operation({
   scope: 'read',
   summary:
     'Lists the access rules: first those from the configuration, then those created through ' +
-    'the API, by name.',
+      'the API, sorted by name.',
   query: {
-    invalid: optional(flag('Return only the stored rules that the node considers invalid.')),
+    invalid: optional(flag('Return only stored rules that fail validation on this node.')),
   },
   response: ruleList,
   respond: (context: RuleContext, { query }) => {

@@ -46,7 +46,7 @@ test.each([
   [{ tenant: 'acme, globex' }, ['acme/wiki', 'globex/wiki']],
   [{ tenant: ' ' }, ['wiki']],
 ])(
-  'the invalid rule %j denies access to %j and to no other endpoints',
+  'the invalid stored rule %j denies access to %j and to no other endpoints',
   async (settings, closed) => {
     const { rule, matched, logged } = await stored(settings)
     expect(rule).toMatchObject({ allow: [], path: '', invalid: { name: 'a' } })

@@ -35,8 +35,8 @@ export class RuleRecords {
   private readonly rules = new Map<string, AccessRule>()
   private readonly names = new WeakMap<AccessRule, string>()
   /**
-   * Installs the current rules. Batched per microtask, so it runs once for all records loaded at
-   * startup, yet before the next request.
+   * Activates the current rules. Calls are coalesced into one microtask, so loading many records at
+   * startup causes only one update, which still takes effect before the next request.
    */
   private readonly apply = oncePerMicrotask(() => {
     const sorted = [...this.rules].toSorted(([a], [b]) => (a < b ? -1 : 1))
@@ -47,7 +47,10 @@ export class RuleRecords {
     this.node = node
   }
 
-  /** Returns undefined for a rule from the configuration file. */
+  /**
+   * Returns the name of a rule created through the API, or undefined for a rule from the
+   * configuration file.
+   */
   getName(rule: AccessRule): string | undefined {
     return this.names.get(rule)
   }
@@ -84,8 +87,8 @@ export class RuleRecords {
   }
 
   /**
-   * Guesses which endpoints an invalid rule was meant for: those it matches literally, plus those
-   * named in any list or URL in its `endpoint` and `tenant`.
+   * Guesses which endpoints an invalid rule was meant to protect. The result contains the literal
+   * `endpoint` and `tenant` values, plus any names found by parsing those values as lists or URLs.
    */
   private guessIntendedTargets(literal: RuleScope): RuleScope[] {
     const tenantNames = splitList(literal.tenant)

@@ -23,7 +23,7 @@ import { usesAcme } from './settings.ts'
 
 /**
  * Automatic certificates (ACME, RFC 8555). One node at a time orders certificates, and every
- * process serves them. The two sides communicate only through the replicated records.
+ * process serves them. Ordering and serving communicate only through the replicated records.
  *
  *     CertificateManager ─▶ AcmeClient ─▶ the certificate authority
  *             ▼                                     │ validates
@@ -73,8 +73,9 @@ export const acme = defineFeature({
 })
 
 /**
- * Loads and runs the CertificateManager once a port has `tls.acme`, so that nodes without ACME
- * never load its code. This happens at startup or, on a node with workers, after a reload.
+ * Lazily imports and runs the CertificateManager once a port has `tls.acme`, so nodes without ACME
+ * never load that code. The import happens at startup or, on a node with workers, after a
+ * configuration reload.
  */
 class LazyManager {
   /** Set by `stop`. Resolves once the ordering lease has been released. */
@@ -95,7 +96,7 @@ class LazyManager {
     node.events.subscribe(({ type, nodeId }) => {
       if (type !== 'config.reloaded' || nodeId !== node.nodeId) return
       this.load().catch((error: unknown) => {
-        node.logger.error('no certificates are ordered', { reason: describeError(error) })
+        node.logger.error('certificate ordering failed', { reason: describeError(error) })
       })
     })
   }

@@ -1,7 +1,10 @@
 import { shapeValidator } from '../../../std/shape.ts'
 import { defineCall, noBody } from '../../rpc/call.ts'
 
-/** RPC that checks whether every process of a node has the response to a challenge. */
+/**
+ * RPC that checks whether an ACME challenge response has been replicated to every process of a
+ * node.
+ */
 export const HAS_CHALLENGE = defineCall<
   { readonly key: string; readonly keyAuthorization: string },
   boolean

@@ -18,9 +18,9 @@ const certificate = object('Certificate', 'A host name that gets an automatic ce
   name: text('The host name, or a wildcard such as `*.piko.example.com`.'),
   state: stringEnum(
     '`valid`: the name has a certificate. `pending`: a certificate is being ordered. ' +
-      '`deferred`: the order is waiting for room in the weekly budget. `failing`: the last ' +
-      'order failed; if `expires` is set, the previous certificate is served until then. ' +
-      '`ineligible`: no certificate can be ordered for this name or with these settings.',
+      '`deferred`: the order is delayed by the `acme.weekly_budget` rate limit. `failing`: the ' +
+      'last order failed; if `expires` is set, the previous certificate is served until then. ' +
+      '`ineligible`: no certificate can be ordered for this name with the current settings.',
     CERTIFICATE_STATES,
   ),
   source: stringEnum('Whether the name comes from the configuration or from an endpoint.', [
@@ -33,24 +33,24 @@ const certificate = object('Certificate', 'A host name that gets an automatic ce
   expires: optional(
     time('When the certificate expires or expired. Omitted if there is no certificate.'),
   ),
-  revoked: optional(time('When an operator revoked the certificate that is still being served.')),
+  revoked: optional(time('When an operator revoked the current certificate. It is served until it has been replaced.')),
   next_attempt: optional(
     time('When the next order or renewal is due. Omitted if the name is no longer needed.'),
   ),
-  explanation_url: optional(text('A page on which the CA explains its suggested renewal time.')),
+  explanation_url: optional(text('The URL of a page on which the CA explains its suggested renewal time.')),
   failures: integer('The number of consecutive failed attempts.'),
-  last_error: optional(text('Why the last attempt failed, or why no attempt is being made.')),
+  last_error: optional(text('The error from the last order attempt, or the reason why no order is attempted.')),
 })
 
-const delegation = object('Delegation', 'An NS record that must point to the nodes.', {
-  domain: text('The record is at `_acme-challenge.<domain>`.'),
+const delegation = object('Delegation', 'An NS record that delegates dns-01 challenges to the Piko nodes.', {
+  domain: text('The delegated domain. The NS record belongs at `_acme-challenge.<domain>`.'),
   name_server: text('The name server that the record must point to.'),
 })
 
 export const certificateList = object('Certificates', 'The automatic certificates.', {
   directory: optional(text("The CA's directory URL. Omitted if no port has `tls.acme`.")),
   account_url: optional(text("The URL of the cluster's ACME account, once it is registered.")),
-  certificates: list('Sorted by name.', certificate),
+  certificates: list('The certificates, sorted by host name.', certificate),
   delegations: optional(
     list('The required NS records. Omitted if `acme.dns.bind_addr` is not set.', delegation),
   ),
@@ -59,7 +59,7 @@ export const certificateList = object('Certificates', 'The automatic certificate
 export type CertificateDocument = InferValue<typeof certificate>
 export type CertificatesDocument = InferValue<typeof certificateList>
 
-/** The reasons that a subscriber may give, with their codes (RFC 5280 §5.3.1). */
+/** The revocation reasons that a certificate owner may give, with their codes (RFC 5280 §5.3.1). */
 export const REVOCATION_REASONS = {
   unspecified: 0,
   key_compromise: 1,
@@ -71,7 +71,7 @@ export type RevocationReason = keyof typeof REVOCATION_REASONS
 
 export const certificateRequested = object(
   'CertificateRequested',
-  'A certificate order has been requested.',
+  'Confirms that a certificate order has been requested.',
   {
     name: text('The host name. Use `GET /api/v1/certificates` to follow the order.'),
     ...WRITE_RESULT_PROPERTIES,
@@ -80,7 +80,7 @@ export const certificateRequested = object(
 
 export const certificateRevoked = object(
   'CertificateRevoked',
-  'The CA has revoked the certificate.',
+  'Confirms that the CA has revoked the certificate.',
   {
     name: text('The host name.'),
     next: stringEnum(

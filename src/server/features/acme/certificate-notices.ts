@@ -16,17 +16,16 @@ import {
 import { CERTIFICATE, PROGRESS } from './records.ts'
 
 const CHECK_INTERVAL_MS = 1_000
-/** The maximum number of tunnels asked to reconnect per check. */
+/** The maximum number of tunnels that are asked to reconnect in one check interval. */
 const REDIALS_MAX = 50
 
 /**
- * Tells listeners which of their host names will not get a certificate. Each process decides from
- * its local configuration and records, so a handshake never waits for another process or node.
+ * Notifies listeners of host names that will not get a certificate. Each process uses only its
+ * local configuration and records, so a tunnel handshake never waits for another process or node.
  *
- * Notices can only be sent in the handshake. When many endpoints connect at once, the weekly budget
- * may run out after their handshakes have completed. Listeners that did not fit into the budget are
- * then asked to reconnect. They open the new tunnel before closing the old one, and get the notice
- * in its handshake.
+ * Notices can only be sent in the handshake. When many endpoints connect at once, the weekly
+ * certificate budget may run out after their handshakes have completed. The affected listeners are
+ * then asked to reconnect (make-before-break), and receive the notice in the new handshake.
  */
 export class CertificateNotices {
   private readonly node: NodeServices
@@ -35,7 +34,9 @@ export class CertificateNotices {
   private workerConfig: ServerConfig
   private readonly wanted = cachedByCost(() => new WantedNames(this.sources, Date.now()))
   private readonly budget = cachedByCost(() => loadBudget(this.sources, Date.now()))
-  /** Tunnels with host names that are not yet admitted to the weekly budget, but still might be. */
+  /**
+   * Tunnels whose host names are still waiting to be admitted under the weekly certificate budget.
+   */
   private readonly pendingTunnels = new Map<Tunnel, readonly string[]>()
   private timer: NodeJS.Timeout | undefined
 
@@ -115,7 +116,10 @@ export class CertificateNotices {
     return { host, notice, isFinal: retryAtMs === undefined }
   }
 
-  /** Whether the name still has to be admitted to the weekly budget. */
+  /**
+   * Whether the host name has no certificate and has not been counted against the weekly
+   * certificate budget yet.
+   */
   private isNew(name: string): boolean {
     const { records } = this.node
     if (records.get(CERTIFICATE, name) !== undefined) return false

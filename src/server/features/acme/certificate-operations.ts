@@ -13,7 +13,7 @@ import type { CertificateAdmin } from './ordering/certificate-admin.ts'
 
 interface CertificateContext {
   list(): CertificatesDocument
-  /** Returns undefined if no port on this node has `tls.acme`. */
+  /** Returns the certificate admin actions, or undefined if no port on this node has `tls.acme`. */
   getAdminActions(): CertificateAdmin | undefined
 }
 
@@ -76,7 +76,7 @@ const replaceAcmeAccount = operation({
   path: '/acme/account',
   scope: 'write',
   summary: 'Registers a new ACME account to replace the current one.',
-  description: 'Existing certificates stay in use. Failing names are retried immediately.',
+  description: 'Existing certificates stay in use. Failed certificate orders are retried immediately.',
   response: acmeAccount,
   respond: async (context: CertificateContext) =>
     context.getAdminActions()?.replaceAccount() ?? NO_ACME,

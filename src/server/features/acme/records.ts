@@ -19,12 +19,13 @@ export const CERTIFICATE = defineRecordKind({
     notBeforeMs: 'integer',
     notAfterMs: 'integer',
     /**
-     * When Piko received the certificate. CAs backdate `notBefore`, so it does not give the age.
+     * When Piko received the certificate. Used to compute its age, because CAs backdate
+     * `notBefore`.
      */
     receivedMs: 'integer?',
     /**
-     * When Piko received this name's earlier certificates within the past week. CAs rate-limit such
-     * duplicates.
+     * When Piko received the previous certificates for this host name, within the last 7 days. CAs
+     * rate-limit duplicate certificates.
      */
     earlierMs: 'list?',
   }),
@@ -33,9 +34,9 @@ export const CERTIFICATE = defineRecordKind({
 })
 
 /**
- * An operator's request for a new order, keyed by host name. It stays pending until an order starts
- * for it or the name gets another certificate. Ordering jobs never write this record, so a running
- * job cannot overwrite the request.
+ * An operator's request for a new certificate order, keyed by host name. The request is pending
+ * until the order starts or the host name gets a new certificate. Ordering jobs never write this
+ * record, so a running job cannot overwrite the request.
  */
 export const REQUEST = defineRecordKind({
   name: 'acme-request',
@@ -44,8 +45,9 @@ export const REQUEST = defineRecordKind({
 })
 
 /**
- * Marks a certificate as revoked by an operator, until it expires. Keyed by `certificateKey`. It is
- * a separate record so that the revocation survives restoring the certificate from a backup.
+ * Marks a certificate as revoked by an operator, until it expires. Keyed by
+ * `getCertificateRecordKey`. It is a separate record so that the revocation survives restoring the
+ * certificate from a backup.
  */
 export const REVOCATION = defineRecordKind({
   name: 'acme-revocation',
@@ -58,14 +60,20 @@ export function certificateKey(name: string, certificate: StoredCertificate | un
   return `${name} ${certificate?.receivedMs ?? certificate?.notAfterMs ?? 0}`
 }
 
-/** The response to a challenge that the CA is about to validate, keyed by `challengeKey`. */
+/**
+ * The response to an ACME challenge that the CA is about to validate, keyed by
+ * `getChallengeRecordKey`.
+ */
 export const CHALLENGE = defineRecordKind({
   name: 'acme-challenge',
   parse: shapeValidator({ name: 'text', keyAuthorization: 'text' }),
   budget: 1_000,
 })
 
-/** `subject` is the host name for tls-alpn-01, and the token for other challenge types. */
+/**
+ * Returns the key of a CHALLENGE record. `subject` is the host name for tls-alpn-01, and the token
+ * for other challenge types.
+ */
 export function challengeKey(type: ChallengeType, subject: string): string {
   return `${type} ${subject}`
 }
@@ -78,8 +86,8 @@ export const ACCOUNT = defineRecordKind({
     /** The account URL at the CA. Missing in records written by 0.3.0. */
     url: 'text?',
     /**
-     * When this account automatically replaced one that no longer worked. Not set if an operator
-     * requested the replacement.
+     * When this account was created automatically to replace an unusable account. Not set if an
+     * operator requested the replacement.
      */
     replacedMs: 'integer?',
   }),
@@ -92,7 +100,10 @@ export function getAccountId(directory: string): string {
   return sha256(directory).toString('hex')
 }
 
-/** The ordering state of one host name, keyed by that name. It lets any node resume the order. */
+/**
+ * The persisted state of a certificate order, keyed by host name. Any node can resume the order
+ * from this record.
+ */
 export const PROGRESS = defineRecordKind({
   name: 'acme-progress',
   parse: shapeValidator({
@@ -100,18 +111,19 @@ export const PROGRESS = defineRecordKind({
     /** `notAfterMs` of the certificate that the next order replaces; 0 if there is none. */
     replacesMs: 'integer',
     /**
-     * When the name started counting against the weekly budget (0 if it does not), and for which
-     * tenant.
+     * When the host name started counting against the weekly certificate budget (0 if it does not
+     * count), and the tenant that it is charged to.
      */
     admittedMs: 'integer',
     tenantId: 'text',
     /** The challenge type to use for the next order. */
     challenge: 'text?',
-    /** The order in progress, and the private key for its certificate. */
+    /** The URL of the order in progress, and the private key for the ordered certificate. */
     orderUrl: 'text?',
     orderKey: 'text?',
     /**
-     * The ID of the account that placed the order, when it was placed, and how often it has failed.
+     * The ID of the ACME account that placed the order, the order's creation time, and its failure
+     * count.
      */
     orderAccount: 'text?',
     orderedMs: 'integer?',
@@ -122,11 +134,14 @@ export const PROGRESS = defineRecordKind({
     retryMs: 'integer?',
     /** A hash of the settings used for the last attempt. */
     settings: 'text?',
-    /** The ID of the last REQUEST for which an order was started. */
+    /** The ID of the last operator request (REQUEST record) for which an order was started. */
     requestId: 'text?',
     /** Whether `retryMs` is the time at which a CA rate limit resets. */
     isLimited: 'boolean?',
-    /** How many of the failures count against the CA's rate limits, as failed validations do. */
+    /**
+     * The number of failed validations, and of other failures that count against the CA's rate
+     * limits.
+     */
     failedValidations: 'integer?',
     /** The renewal time suggested by the CA (ARI, RFC 9773), and when to poll ARI again. */
     renewMs: 'integer?',
@@ -134,9 +149,15 @@ export const PROGRESS = defineRecordKind({
     /** The number of consecutive transient ARI errors, and the CA's explanation URL. */
     askFailures: 'integer?',
     explanationUrl: 'text?',
-    /** The end of the suggested renewal window, if it falls within the certificate's first day. */
+    /**
+     * The end of the CA's suggested renewal window. Only set for an urgent renewal: one that is due
+     * within a day of issuance.
+     */
     urgentMs: 'integer?',
-    /** How many consecutive certificates were replaced because of such an early renewal window. */
+    /**
+     * The number of consecutive urgent renewals, meaning renewals that the CA requested within a
+     * day of issuance.
+     */
     urgentRenewals: 'integer?',
   }),
   budget: NAMES_MAX,

@@ -22,7 +22,8 @@ const rfc2136Section = section(
     }),
     zone: text({
       ifEmpty: 'harmless',
-      help: 'The zone in which to create the records. By default it is looked up on the server.',
+      help: 'DNS zone in which to create the TXT records. By default Piko queries the name ' +
+        'server for it.',
     }),
     keyName: text({ ifEmpty: 'harmless', help: 'Name of the TSIG key that signs the updates.' }),
     keyAlgorithm: choice(['hmac-sha256', 'hmac-sha384', 'hmac-sha512'], {
@@ -41,13 +42,13 @@ const rfc2136Section = section(
     help: 'A name server that accepts dynamic updates (RFC 2136), such as BIND, Knot or PowerDNS.',
     *check({ server, zone, keyName, keySecret }) {
       if (server === undefined) {
-        if (zone !== '' || keyName !== '' || keySecret.isSet) yield 'missing server'
+        if (zone !== '' || keyName !== '' || keySecret.isSet) yield '"server" is required'
         return
       }
-      if (keyName === '') yield 'missing key name'
-      if (!keySecret.isSet) yield 'missing key secret'
+      if (keyName === '') yield '"key_name" is required'
+      if (!keySecret.isSet) yield '"key_secret" is required'
       else if (!/^[a-z\d+/]+={0,2}$/i.test(keySecret.reveal())) {
-        yield { at: 'keySecret', text: 'key secret is not base64' }
+        yield { at: 'keySecret', text: '"key_secret" must be base64-encoded' }
       }
     },
   },
@@ -62,7 +63,7 @@ const DOMAIN = /^(?=.{1,237}$)([a-z\d-]{1,63}\.)+(?!\d+$)[a-z\d-]{1,63}$/
 function validateDomain(name: string): string | undefined {
   return DOMAIN.test(normalizeHost(name)) && !name.includes(':')
     ? undefined
-    : `${name} is not a domain such as piko.example.com`
+    : `${name} is not a valid domain; expected a name such as piko.example.com`
 }
 
 const dnsSection = section(
@@ -78,18 +79,18 @@ const dnsSection = section(
       reload: true,
       of: text({ ifEmpty: 'harmless', check: validateDomain, help: 'A domain.' }),
       help:
-        'With bind_addr: the domains that are delegated to the nodes. Defaults to the base ' +
-        'domain of the wildcard in proxy.public_url. Other domains get one certificate per ' +
-        'host name.',
+        'Domains that are delegated to the built-in name server (requires bind_addr). ' +
+          'Defaults to the base domain of the wildcard in proxy.public_url. Other domains get ' +
+          'one certificate per host name.',
     }),
     nameServer: text({
       ifEmpty: 'harmless',
       reload: true,
       check: (name) => (name === '' ? undefined : validateDomain(name)),
       help:
-        'With bind_addr: the host that the NS records point to. Defaults to the base domain ' +
-        'of the wildcard in proxy.public_url, or else the first entry of domains. Must not ' +
-        'be a CNAME.',
+        'Host name that the NS records point to (requires bind_addr). Defaults to the base ' +
+          'domain of the wildcard in proxy.public_url, or else the first entry of domains. ' +
+          'Must not be a CNAME.',
     }),
     hook: path({
       ifEmpty: 'harmless',
@@ -99,10 +100,10 @@ const dnsSection = section(
     target: text({
       ifEmpty: 'harmless',
       check: (name) =>
-        name === '' || DNS_NAME.test(name) ? undefined : 'target is not a DNS name',
+        name === '' || DNS_NAME.test(name) ? undefined : '"target" must be a valid DNS name',
       help:
-        'The name at which hook or rfc2136 creates the TXT records, if your _acme-challenge ' +
-        'names are CNAMEs that point to it.',
+        'DNS name at which hook or rfc2136 creates the TXT records. Set this if your ' +
+          '_acme-challenge names are CNAMEs that point to another name.',
     }),
     delayMs: duration({
       default: '30s',
@@ -117,9 +118,9 @@ const dnsSection = section(
     checkFiles: ({ hook }) => validateHook(hook),
     *check({ hook, rfc2136, target }) {
       if (target !== '' && hook === '' && rfc2136.server === undefined) {
-        yield { at: 'target', text: 'target needs hook or rfc2136' }
+        yield { at: 'target', text: '"target" requires "hook" or "rfc2136"' }
       }
-      if (hook !== '' && rfc2136.server !== undefined) yield 'set hook or rfc2136, not both'
+      if (hook !== '' && rfc2136.server !== undefined) yield '"hook" and "rfc2136" are mutually exclusive'
     },
   },
 )
@@ -130,7 +131,7 @@ function* validateHook(hook: string): Generator<Diagnostic> {
     if (!statSync(hook).isFile()) yield { at: 'hook', text: `the hook ${hook} is not a file` }
     accessSync(hook, constants.X_OK)
   } catch (error) {
-    const reason = errorCode(error) === 'ENOENT' ? 'does not exist' : 'is not executable: chmod +x'
+    const reason = errorCode(error) === 'ENOENT' ? 'does not exist' : 'is not executable; run chmod +x on it'
     yield { at: 'hook', text: `the hook ${hook} ${reason}` }
   }
 }
@@ -150,10 +151,10 @@ const externalAccountSection = section(
   {
     help: 'External account binding (EAB), for CAs that require an existing customer account.',
     *check({ keyId, hmacKey }) {
-      if (keyId === '' && hmacKey.isSet) yield 'missing key id'
-      if (keyId !== '' && !hmacKey.isSet) yield 'missing hmac key'
+      if (keyId === '' && hmacKey.isSet) yield '"key_id" is required when "hmac_key" is set'
+      if (keyId !== '' && !hmacKey.isSet) yield '"hmac_key" is required when "key_id" is set'
       if (hmacKey.isSet && !/^[\w+/-]+={0,2}$/.test(hmacKey.reveal())) {
-        yield { at: 'hmacKey', text: 'hmac key is not base64url' }
+        yield { at: 'hmacKey', text: '"hmac_key" must be base64url-encoded' }
       }
     },
   },
@@ -165,7 +166,7 @@ export const acmeSection = section(
     email: text({
       ifEmpty: 'harmless',
       check: (email) =>
-        /^([^\s@,?]+@[^\s@,?]+)?$/.test(email) ? undefined : 'email must be a single email address',
+        /^([^\s@,?]+@[^\s@,?]+)?$/.test(email) ? undefined : '"email" must be a single email address',
       help: 'Contact email address for the CA.',
     }),
     directory: url({
@@ -185,16 +186,16 @@ export const acmeSection = section(
       ifEmpty: 'harmless',
       of: choice(CHALLENGE_TYPES, { help: 'A challenge type.' }),
       help:
-        'The challenge types used to prove control of a name; after a failure Piko tries the ' +
-        'next. Defaults to dns-01 if dns is set (tried last with dns.bind_addr), ' +
-        'tls-alpn-01, and http-01 if proxy.redirect_addr is set.',
+        'ACME challenge types to use, in order; after a failure Piko tries the next one. The ' +
+          'default is dns-01 (if acme.dns is set), tls-alpn-01, then http-01 (if ' +
+          'proxy.redirect_addr is set). With dns.bind_addr, dns-01 is tried last.',
     }),
     dns: dnsSection,
     profile: text({
       ifEmpty: 'harmless',
       help:
-        "The certificate profile, one of those listed in the directory, such as Let's " +
-        "Encrypt's tlsserver or shortlived. By default the CA chooses.",
+        "Certificate profile to request, such as Let's Encrypt's tlsserver or shortlived. " +
+          "Must be listed in the CA's directory. By default the CA chooses.",
     }),
     preferredChain: text({
       ifEmpty: 'harmless',
@@ -207,8 +208,9 @@ export const acmeSection = section(
       min: 0,
       max: 100_000,
       help:
-        'Maximum number of new names per domain that get a certificate within 7 days; ' +
-        "further endpoint names are deferred. Let's Encrypt allows 50. Renewals do not count.",
+        'Maximum number of new host names per domain that get a certificate within 7 days. ' +
+          "Orders for further endpoints are deferred. Let's Encrypt allows 50. Renewals do not " +
+          'count.',
     }),
   },
   {
@@ -217,15 +219,15 @@ export const acmeSection = section(
       'tls.acme. Must be the same on all nodes.',
     checkFiles: ({ rootCas }) => checkCaFile(rootCas, 'root_cas'),
     *check({ directory, challenges, dns }) {
-      if (directory === '') yield { at: 'directory', text: 'missing directory' }
+      if (directory === '') yield { at: 'directory', text: '"directory" is required' }
       if (challenges.includes('dns-01') && !hasDns(dns)) {
-        yield { at: 'challenges', text: 'dns-01 needs dns.bind_addr, dns.hook or dns.rfc2136' }
+        yield { at: 'challenges', text: 'the dns-01 challenge requires dns.bind_addr, dns.hook or dns.rfc2136' }
       }
       if (dns.bindAddr !== undefined && (dns.hook !== '' || dns.rfc2136.server !== undefined)) {
-        yield { at: 'dns', text: 'bind_addr cannot be combined with hook or rfc2136' }
+        yield { at: 'dns', text: '"bind_addr" cannot be combined with "hook" or "rfc2136"' }
       }
       if (dns.bindAddr === undefined && (dns.domains.length > 0 || dns.nameServer !== '')) {
-        yield { at: 'dns', text: 'domains and name_server need bind_addr' }
+        yield { at: 'dns', text: '"domains" and "name_server" require "bind_addr"' }
       }
     },
   },
@@ -280,17 +282,17 @@ interface NodeSettings {
 /** Validates the settings outside the `acme` section that automatic certificates depend on. */
 export function* validateAcme(config: PortSettings & NodeSettings): Generator<Diagnostic> {
   if (config.acme.dns.bindAddr !== undefined && getDelegation(config) === undefined) {
-    const requirement = 'acme.dns.domains, or a proxy.public_url with *'
-    yield { at: 'acme', text: `acme.dns.bind_addr needs ${requirement}` }
+    const requirement = 'acme.dns.domains or a wildcard in proxy.public_url'
+    yield { at: 'acme', text: `acme.dns.bind_addr requires ${requirement}` }
   }
   if (!usesAcme(config)) return
   const { stateDir, stateUrl, cluster } = config
   if (stateDir === '' && !stateUrl.isSet) {
     const reason = 'otherwise every restart would order all certificates again'
-    yield { at: 'acme', text: `tls.acme needs state_dir or state_url: ${reason}` }
+    yield { at: 'acme', text: `tls.acme requires state_dir or state_url: ${reason}` }
   }
   if (cluster.join.length > 0 && !cluster.secret.isSet) {
-    const reason = 'nodes need it to share certificates and challenges'
-    yield { at: 'acme', text: `tls.acme needs cluster.secret in a cluster: ${reason}` }
+    const reason = 'nodes use the secret to share certificates and challenges'
+    yield { at: 'acme', text: `tls.acme requires cluster.secret in a cluster: ${reason}` }
   }
 }

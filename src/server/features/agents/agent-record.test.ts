@@ -6,7 +6,7 @@ test.each(['', 'acme'])('agentKey: builds the key for an agent in the tenant "%s
   expect(splitAgentKey(agentKey(agent))).toEqual(agent)
 })
 
-test('AGENT: rejects an unknown state, and patterns or labels that are not strings', () => {
+test('the agent record validator rejects an unknown state, and patterns or labels that are not strings', () => {
   const agent = {
     publicKey: 'key',
     state: 'pending',

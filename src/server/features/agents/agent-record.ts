@@ -15,11 +15,13 @@ const AGENT_STATES = ['pending', 'approved', 'removed'] as const
 export type AgentState = (typeof AGENT_STATES)[number]
 
 /**
- * How much each kind of change increases an AGENT record's version (`Replacement.step`). Both sides
- * of a network partition may change the same enrollment, and the conflict must not be decided by
- * their clocks. A removal wins over an approval, and over up to 28 re-imagings of the device.
- * Clearing wins over a removal; otherwise a late removal of the old agent would overwrite an agent
- * that has since enrolled under the same name.
+ * How much each kind of change increments an AGENT record's version (`Replacement.step`). The
+ * higher version wins a conflict, so concurrent changes during a network partition are resolved by
+ * priority instead of by clock:
+ *
+ * - A removal wins over an approval, and over up to 28 re-enrollments of a re-imaged device.
+ * - Deletion (`clear`) wins over a removal. Otherwise a late removal of the old agent would
+ *   overwrite a new agent with the same name.
  */
 export const VERSION_STEPS = { approve: 1, reenroll: 1, remove: 30, clear: 1_000 } as const
 
@@ -35,8 +37,8 @@ export interface PendingApproval {
   readonly address: string
   readonly platform: string
   /**
-   * One of the agent's patterns that, at the time of its request, matched an endpoint served by
-   * another identity.
+   * An endpoint pattern requested by the agent that another identity was already serving at the
+   * time of the request.
    */
   readonly contested?: string | undefined
 }
@@ -52,22 +54,27 @@ export interface AgentRecord {
   readonly labels: Readonly<Record<string, string>>
   /** The endpoints that the agent may listen on: IDs, or prefixes ending in `*`. */
   readonly listen: readonly string[]
-  /** The patterns shared by all agents of the same join key. Only those also in `listen` apply. */
+  /**
+   * The endpoint patterns shared by all agents enrolled with the same join key. A shared pattern
+   * applies only if it is also in `listen`.
+   */
   readonly shared?: readonly string[] | undefined
-  /** Set while the agent is pending. 0.3.0 nodes do not set it. */
+  /**
+   * Details of the approval request, set while the agent is pending. 0.3.0 nodes do not set this.
+   */
   readonly waiting?: PendingApproval | undefined
   readonly joinKeyId: string
   readonly enrolledAtMs: number
   /**
-   * Set if the tenant was created at run time. If that tenant is deleted and its ID is reused, the
-   * incarnations differ, so the new tenant does not inherit the agent.
+   * Identifies one instance of a tenant that was created at run time. If the tenant is deleted and
+   * its ID is reused, the new tenant has a different incarnation and does not inherit the agent.
    */
   readonly tenantIncarnation?: string | undefined
 }
 
 /** Identifies an enrolled agent. */
 export interface AgentName {
-  /** '' if the agent has no tenant. */
+  /** The agent's tenant, or '' if it has none. */
   readonly tenantId: string
   readonly name: string
 }
@@ -111,16 +118,16 @@ export const AGENT = defineRecordKind<AgentRecord>({
 })
 
 /**
- * The labels and patterns that an operator assigned to an agent. `enrolledAtMs` identifies which
- * enrollment they apply to.
+ * The labels and endpoint patterns that an operator assigned to an agent. `enrolledAtMs` identifies
+ * the enrollment that they apply to.
  */
 type AgentChange = Pick<AgentRecord, 'labels' | 'listen' | 'enrolledAtMs'>
 
 const parseChange = shapeValidator({ labels: 'object', listen: 'list', enrolledAtMs: 'integer' })
 
 /**
- * Operator changes to agents, keyed by `agentKey`. They are separate records so that no number of
- * edits can overwrite a removal that another node concurrently writes to the AGENT record.
+ * Operator edits to agents, keyed by `agentKey`. They are stored separately from the AGENT record
+ * so that an edit can never overwrite a concurrent removal on another node.
  */
 export const AGENT_CHANGE = defineRecordKind<AgentChange>({
   name: 'agent-change',
@@ -134,23 +141,23 @@ export const AGENT_CHANGE = defineRecordKind<AgentChange>({
 })
 
 /**
- * A key pair that requests an agent name. Its `agent` record takes effect only if an operator
- * approves it.
+ * An enrollment request that is awaiting approval. Its `agent` record takes effect only if an
+ * operator approves it.
  */
 export interface Candidate {
   readonly agent: AgentRecord
   /** The public key of the enrolled agent that currently has the requested name. */
   readonly replaces?: string | undefined
-  /** The ID of the join key that the candidate presented, if any. */
+  /** The ID of the join key sent with the enrollment request, if any. */
   readonly presented?: string | undefined
 }
 
 const parseCandidate = shapeValidator({ agent: 'object', replaces: 'text?', presented: 'text?' })
 
 /**
- * The waiting list of re-imaged agents and of agents that the cluster has forgotten, keyed by
- * `agentKey`. Anyone can claim to have been forgotten, so an entry reserves no name, endpoint or
- * join key use, and it expires.
+ * Enrollment requests awaiting approval, keyed by `agentKey`. They come from re-imaged devices and
+ * from agents whose record the cluster has lost. Anyone can claim that their record was lost, so an
+ * entry expires and does not reserve a name, an endpoint or a join key use.
  */
 export const CANDIDATE = defineRecordKind<Candidate>({
   name: 'agent-candidate',
@@ -161,7 +168,7 @@ export const CANDIDATE = defineRecordKind<Candidate>({
 
 type RecordReader = Pick<RecordStore, 'get'>
 
-/** Returns the enrolled agent for an `agentKey`, with its current labels and patterns. */
+/** Returns the enrolled agent for an `agentKey`, with its current labels and endpoint patterns. */
 export function getAgentRecord(records: RecordReader, key: string): AgentRecord | undefined {
   const agent = records.get(AGENT, key)?.value
   const change = records.get(AGENT_CHANGE, key)?.value
@@ -171,8 +178,8 @@ export function getAgentRecord(records: RecordReader, key: string): AgentRecord 
 }
 
 /**
- * Returns the candidate for a name, unless the name has been enrolled, removed or cleared since the
- * request.
+ * Returns the pending enrollment request for an agent name. Returns undefined if an agent with that
+ * name has been enrolled, removed or deleted since the request.
  */
 export function getCandidate(records: RecordReader, key: string): Candidate | undefined {
   const candidate = records.get(CANDIDATE, key)?.value
@@ -182,7 +189,10 @@ export function getCandidate(records: RecordReader, key: string): Candidate | un
   return isCurrent ? candidate : undefined
 }
 
-/** Returns the patterns that an agent shares with the other agents of its join key. */
+/**
+ * Returns the endpoint patterns that an agent shares with other agents enrolled with the same join
+ * key.
+ */
 export function getSharedPatterns({ listen, shared = [] }: AgentRecord): readonly string[] {
   return shared.filter((pattern) => listen.includes(pattern))
 }

@@ -41,7 +41,8 @@ const imported = object('ImportedRecords', 'The result of an import.', {
     'The number of records skipped because they were deleted after the backup.',
   ),
   expired: integer('The number of records skipped because they have expired.'),
-  unknown_kinds: list('Record kinds that this node stores but does not enforce.', text('A kind.')),
+  unknown_kinds: list("Imported record kinds that this node's version does not support. They are stored but " +
+    'have no effect.', text('A kind.')),
   ...WRITE_RESULT_PROPERTIES,
 })
 

@@ -23,7 +23,10 @@ const INDEX_TTL_MS = 60_000
  */
 class Backup {
   private readonly node: NodeServices
-  /** The admin port opens before the node has joined, when it may still be missing records. */
+  /**
+   * Whether the node has joined the cluster. The admin port opens earlier, when the node may still
+   * be missing records.
+   */
   private hasJoined = false
   /**
    * The sorted index, which exists only during an export. Once `filled` resolves, it contains the

@@ -11,7 +11,7 @@ const id = fc.record({
   }),
 })
 
-test('RecordOrder: yields the same IDs after any cursor as sorting the formatted IDs', () => {
+test('RecordOrder: iterating from any cursor yields IDs in the same order as sorting the formatted IDs', () => {
   const ids = fc.array(id, { maxLength: 2_000, size: 'max' })
   const cursor = fc.oneof(id.map(formatRecordId), fc.constantFrom('', 'agent', 'b', 'z'))
   const property = fc.property(ids, cursor, (added, other) => {

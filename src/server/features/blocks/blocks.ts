@@ -41,7 +41,7 @@ const block = object('Block', 'A temporary block that stops all nodes from servi
   reason: optional(text('The reason given by the operator.')),
 })
 
-const blocked = object('Blocked', 'The endpoint is blocked.', {
+const blocked = object('Blocked', 'The result of blocking an endpoint.', {
   until: time('When the block expires.'),
   ...WRITE_RESULT_PROPERTIES,
 })
@@ -115,7 +115,7 @@ const unblockEndpoint = operation({
   path: '/endpoints/{id}/block',
   scope: 'write',
   summary: 'Unblocks an endpoint.',
-  description: 'Its agents reconnect on their next retry, within 10 s.',
+  description: "The endpoint's agents reconnect on their next retry, within 10 s.",
   ...ENDPOINT_PARAMETERS,
   response: object('Unblocked', 'The endpoint is no longer blocked.', WRITE_RESULT_PROPERTIES),
   respond: async ({ records, tenants }: BlockServices, { params: { id }, query: { tenant } }) => {
@@ -127,8 +127,8 @@ const unblockEndpoint = operation({
 })
 
 /**
- * Lets operators block an endpoint through any node. Every node then rejects its requests and
- * listeners.
+ * Lets operators block an endpoint through any node. Every node then rejects the endpoint's
+ * requests and listeners.
  */
 export const blocks = defineFeature({
   operations: [listBlocks, blockEndpoint, unblockEndpoint],
@@ -151,7 +151,8 @@ export const blocks = defineFeature({
 const BLOCKED = { status: 403, error: 'endpoint is blocked', kind: 'request' } as const
 
 /**
- * Listeners get a 503 because agents retry on it, so they reconnect soon after the block expires.
+ * The response to a blocked endpoint's listeners. Agents retry after a 503, so they reconnect soon
+ * after the block expires.
  */
 const BLOCKED_LISTENER = { ...BLOCKED, status: 503 } as const
 

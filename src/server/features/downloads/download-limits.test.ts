@@ -10,13 +10,17 @@ const PIECE = new Uint8Array(BYTES_PER_SECOND_MIN)
 function download(limits, pauseMs) {
   const end = new AbortController()
   const seen = { pieces: 0, isTruncated: false }
-  const cut = () => {
+  const abort = () => {
     seen.isTruncated = true
     end.abort()
   }
   const read = async () => {
     const pieces = () => Array.from({ length: 200 }, () => PIECE)
-    for await (const _piece of limits.paced(pieces, { address: '', signal: end.signal, cut })) {
+    for await (const _piece of limits.throttle(pieces, {
+      address: '',
+      signal: end.signal,
+      abort,
+    })) {
       seen.pieces += 1
       if (pauseMs > 0) await vi.advanceTimersByTimeAsync(pauseMs)
     }

@@ -6,13 +6,13 @@ export const DOWNLOADS_MAX = 32
 export const CLIENT_DOWNLOADS_MAX = 4
 
 /**
- * The minimum download rate. A client that lags behind it by more than `LAG_MS_MAX` is
+ * The minimum download rate. A client that falls more than `LAG_MS_MAX` behind this rate is
  * disconnected.
  */
 export const BYTES_PER_SECOND_MIN = 8_192
 export const LAG_MS_MAX = 60_000
 
-/** A small burst allowance, so that timers that fire late do not lower the rate. */
+/** A small burst allowance, so that late timers do not reduce the download rate. */
 const BURST_MS = 20
 
 export interface DownloadLimitsOptions {
@@ -43,7 +43,10 @@ export class DownloadLimits {
     this.options = options
   }
 
-  /** Counts the download until its signal aborts, or returns which limit it would exceed. */
+  /**
+   * Registers a download until its signal aborts. If a concurrency limit is reached, returns that
+   * limit instead.
+   */
   admit(download: Download): 'client' | 'node' | undefined {
     const { running, options } = this
     const client = clientNetwork(download.address)
@@ -58,8 +61,9 @@ export class DownloadLimits {
   }
 
   /**
-   * Yields the chunks at the shared rate limit. Only time spent waiting for the client counts
-   * towards its lag. The last timer keeps running until the last chunk has been sent.
+   * Yields the chunks, throttled to the shared bandwidth limit, and aborts the download if the
+   * client reads too slowly. Time spent throttling does not count against the client. The
+   * slow-client timeout stays active until the last chunk has been sent.
    */
   async *throttle(
     read: () => Iterable<Uint8Array> | AsyncIterable<Uint8Array>,

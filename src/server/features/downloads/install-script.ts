@@ -24,9 +24,9 @@ function shellQuote(text: string): string {
 }
 
 /**
- * The body of the script, in POSIX sh. Each download request includes the expected checksum. Behind
- * a load balancer, a node with a different build then rejects it, and a retry may reach the right
- * node.
+ * The body of the install script, in POSIX sh. Each download request includes the expected
+ * checksum. Behind a load balancer, a node with a different build rejects the request, and a retry
+ * may reach the right node.
  */
 const SCRIPT_BODY = `
 say() { printf 'piko: %s\\n' "$*" >&2; }
@@ -80,7 +80,7 @@ work=''
 trap 'rm -rf "$work"' EXIT
 trap 'exit 1' HUP INT TERM
 if [ "$user" != 0 ]; then
-  [ ! -e "$program" ] || fail "./$program exists already"
+  [ ! -e "$program" ] || fail "./$program already exists"
   work=$(mktemp -d ./.piko.XXXXXX)
 else
   # Use the first directory that is not mounted with noexec.

@@ -18,7 +18,9 @@ export interface ProgramFile {
 /** The running executable. This path still works after an upgrade has replaced the file. */
 const SELF_EXECUTABLE = '/proc/self/exe'
 
-/** Matches the chunk size of a file read stream. */
+/**
+ * The chunk size for serving the in-memory bundle. Equal to the chunk size of a file read stream.
+ */
 const CHUNK_BYTES = 65_536
 
 /**
@@ -70,8 +72,8 @@ async function listRunningExecutable(): Promise<ProgramFile[]> {
 }
 
 /**
- * Lists the release files in `dir`. An unreadable directory yields none; `getDownloadWarnings`
- * reports that to the operator.
+ * Lists the release files in `dir`. Returns an empty list if the directory is unreadable;
+ * `getDownloadWarnings` reports that problem to the operator.
  */
 async function listReleaseFiles(dir: string): Promise<ProgramFile[]> {
   if (dir === '') return []
@@ -83,8 +85,8 @@ async function listReleaseFiles(dir: string): Promise<ProgramFile[]> {
 }
 
 /**
- * Returns an empty list if the file is missing, since operators copy only the platforms that they
- * need.
+ * Returns the release file as a one-element list, or an empty list if it is missing. Operators copy
+ * only the files for the platforms that they need.
  */
 async function statProgramFile(
   path: string,

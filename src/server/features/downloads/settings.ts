@@ -18,8 +18,8 @@ export const downloadsSection = section(
       ifEmpty: 'harmless',
       reload: true,
       help:
-        'Directory with checksums.txt and the executables that make release built for this ' +
-        'version, for machines without Node.js.',
+        'Directory containing checksums.txt and the executables built by `make release` for ' +
+          'this version. They are served to machines without Node.js.',
     }),
     maxRate: bytes({
       default: '8MiB',
@@ -28,7 +28,7 @@ export const downloadsSection = section(
       help: 'Total bandwidth limit for downloads from this node, in bytes per second.',
     }),
   },
-  { help: 'Downloads of Piko for the machines that run agents.' },
+  { help: 'Serves Piko binaries to the machines that run agents.' },
 )
 
 export type DownloadsConfig = ConfigOf<typeof downloadsSection>
@@ -51,8 +51,8 @@ export function getDownloadUrl({ downloads, upstream }: DownloadSettings): strin
 export function* validateDownloads(settings: DownloadSettings): Iterable<Diagnostic> {
   if (!settings.downloads.enabled || getDownloadUrl(settings) !== undefined) return
   const requirement =
-    'upstream.public_url with https and one host, such as https://piko.example.com'
-  yield { at: 'downloads', text: `downloads.enabled needs ${requirement}` }
+    'an https:// upstream.public_url without a wildcard, such as https://piko.example.com'
+  yield { at: 'downloads', text: `downloads.enabled requires ${requirement}` }
 }
 
 /** A release's checksum file, in `sha256sum` format. */
@@ -73,7 +73,7 @@ export function parseChecksums(checksums: string): { name: string; sha256: strin
  */
 export function* getDownloadWarnings({ enabled, dir }: DownloadsConfig): Iterable<Diagnostic> {
   if (!enabled || dir === '') return
-  let reason = `${CHECKSUMS} lists none of version ${VERSION}`
+  let reason = `${CHECKSUMS} lists no files for version ${VERSION}`
   try {
     if (parseChecksums(readFileSync(join(dir, CHECKSUMS), 'utf8')).length > 0) return
   } catch (error) {

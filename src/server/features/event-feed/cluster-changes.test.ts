@@ -40,7 +40,7 @@ class World {
   }
 }
 
-test('ClusterChanges: an isolated node reports nothing, and time spent isolated does not count toward its delay', () => {
+test('ClusterChanges: an isolated node emits no events, and time spent isolated does not count toward its reporting delay', () => {
   const world = new World([])
   world.is(SHOP, 'online')
   world.is(N2, 'up')
@@ -57,7 +57,7 @@ test('ClusterChanges: an isolated node reports nothing, and time spent isolated 
   expect(world.newly()).toEqual(['endpoint.offline shop'])
 })
 
-test('ClusterChanges: reports an endpoint online immediately, and offline only after the settle time', () => {
+test('ClusterChanges: reports an endpoint online immediately, and offline only after the debounce delay', () => {
   const world = new World([])
   world.is(SHOP, 'online')
   expect(world.newly()).toEqual(['endpoint.online shop'])
@@ -110,7 +110,7 @@ test('ClusterChanges: reports a node joining, becoming unreachable, returning, d
   expect(world.newly()).toEqual(['node.unreachable n2', 'node.joined n2'])
 })
 
-test('ClusterChanges: a lower-ranked node reports a change only if the oldest node does not', () => {
+test('ClusterChanges: a newer node reports a change only if the oldest node has not reported it', () => {
   const world = new World([])
   world.rank = 1
   world.is(SHOP, 'online')

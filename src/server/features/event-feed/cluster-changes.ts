@@ -4,20 +4,23 @@ import type { EventType } from '../../events/event.ts'
 /** The current state of a node or an endpoint. */
 export type SubjectState = 'up' | 'draining' | 'unreachable' | 'left' | 'online' | 'offline'
 
-/** What an event is about: a node (by ID) or an endpoint (by route key). */
+/** The subject of an event: a node (by ID) or an endpoint (by route key). */
 export interface Subject {
   readonly kind: 'node' | 'endpoint'
   readonly name: string
 }
 
-/** The last event reported for a subject. */
+/** The last event emitted for a node or an endpoint. */
 export interface Report extends Subject {
   readonly type: EventType
-  /** '' if this node never learned the event's ID. */
+  /** The event ID, or '' if this node never received it. */
   readonly id: string
 }
 
-/** For each state, maps the previously reported event type to the event that is now due, if any. */
+/**
+ * The state transition table. Given a subject's current state and its last event type, returns the
+ * event to emit next, if any.
+ */
 const NEXT_EVENT: Readonly<
   Record<SubjectState, (last: EventType | undefined) => EventType | undefined>
 > = {
@@ -36,65 +39,71 @@ function isGone(last: EventType | undefined, type: EventType): boolean {
   return last === undefined || last === 'node.left' || last === type
 }
 
-/** The extra delay per rank before a node reports a change that older nodes have not reported. */
+/**
+ * The failover delay for emitting an event. A node waits this long for each older node, which gives
+ * the older nodes a chance to emit the event first.
+ */
 const TAKEOVER_DELAY_MS = 5_000
 
 /**
- * The maximum number of offline endpoints to remember, so that the ID of their next event can be
- * derived.
+ * The maximum number of offline endpoints to track. An endpoint's last event is needed to derive
+ * the ID of its next event.
  */
 const OFFLINE_MAX = 20_000
 
 interface SubjectRecord extends Subject {
   state: SubjectState | undefined
-  /** When the state started to differ from the last report. */
+  /** When the subject's state started to differ from its last event. */
   sinceMs: number
   last: Pick<Report, 'type' | 'id'> | undefined
 }
 
 export interface ClusterChangesOptions {
-  /** How long an endpoint must have no upstreams before it is reported as offline. */
+  /**
+   * The debounce period: how long an endpoint must have no upstreams before `endpoint.offline` is
+   * emitted.
+   */
   readonly settleMs: number
   /**
-   * Returns the number of live nodes ranked ahead of this one; rank 0 reports immediately. Returns
-   * undefined while this node knows that its view of the cluster is wrong, which restarts the
-   * delay.
+   * Returns the number of live nodes that are older than this one. The oldest node (rank 0) emits
+   * events without a failover delay. Returns undefined while this node is partitioned, which
+   * restarts the delay.
    */
   readonly rank: () => number | undefined
   /**
-   * Whether there is a peer whose reports have not been synced yet, so that its endpoints may
-   * already have been reported.
+   * Whether this node has yet to sync the last events from some peer. That peer may already have
+   * emitted events for its endpoints.
    */
   readonly isBehind?: () => boolean
-  /** Emits an event and returns its ID. `last` is the ID of the previous report, if any. */
+  /** Emits an event and returns its ID. `last` is the ID of the subject's previous event, or ''. */
   readonly report: (change: Subject & { type: EventType; last: string }) => string
 }
 
 /**
- * Decides which node and endpoint changes become events, and when this node emits them. All nodes
- * see the same changes, but only one reports each:
+ * Turns node and endpoint state changes into events. All nodes observe the same changes, but only
+ * one node emits each event:
  *
- *     state ≠ last report ──persists──▶ the oldest node reports it and notifies its peers
- *            │                          if no report arrives, the next node does so 5 s later
+ *     state ≠ last event ──persists──▶ the oldest node emits the event and notifies its peers
+ *            │                         if no event arrives, the next node emits it 5 s later
  *            └── reverts ──▶ no event
  *
  * The comparison is level-triggered rather than edge-triggered, so a node that missed one change
- * cannot suppress a later one.
+ * still detects later ones.
  */
 export class ClusterChanges {
   private readonly options: ClusterChangesOptions
   private readonly subjects = new Map<string, SubjectRecord>()
-  /** Subjects whose state differs from their last report. */
+  /** The nodes and endpoints whose state has changed since their last event. */
   private readonly pending = new Set<SubjectRecord>()
   private readonly offline = new Set<SubjectRecord>()
-  /** Whether `begin` has been called. */
+  /** Whether this node has started emitting events. */
   hasBegun = false
 
   constructor(options: ClusterChangesOptions) {
     this.options = options
   }
 
-  /** Yields the last report for each subject. */
+  /** Yields the last event of each node and endpoint. */
   *reports(): Generator<Report> {
     for (const { kind, name, last } of this.subjects.values()) {
       if (last !== undefined) yield { kind, name, ...last }
@@ -102,11 +111,11 @@ export class ClusterChanges {
   }
 
   /**
-   * Starts reporting. `knownReports` are the reports of the nodes that were already running. If it
-   * is undefined, the current state of every subject counts as already reported.
+   * Starts emitting events. `knownEvents` holds each subject's last event, as fetched from the
+   * running peers. If it is undefined, events are emitted only for future changes.
    */
   begin(knownReports: Iterable<Report> | undefined, nowMs: number): void {
-    assert(!this.hasBegun, 'begin is called only once')
+    assert(!this.hasBegun, 'start must be called only once')
     this.mergeReports(knownReports ?? [], nowMs)
     this.hasBegun = true
     for (const record of this.subjects.values()) {
@@ -117,8 +126,8 @@ export class ClusterChanges {
   }
 
   /**
-   * Merges reports that this node has missed. They also replace existing reports whose IDs are in
-   * `staleIds`.
+   * Merges in the last events that this node has missed. A subject's existing event is replaced
+   * only if its ID is in `staleIds`.
    */
   mergeReports(
     missedReports: Iterable<Report>,
@@ -126,7 +135,7 @@ export class ClusterChanges {
     staleIds?: ReadonlySet<string>,
   ): void {
     for (const report of missedReports) {
-      // A report received from a peer in the meantime is newer, so keep it.
+      // Keep an event that a peer has broadcast in the meantime, because it is newer.
       const last = this.subjects.get(toSubjectKey(report))?.last
       if (last === undefined || staleIds?.has(last.id) === true)
         this.recordPeerReport(report, nowMs)
@@ -140,7 +149,7 @@ export class ClusterChanges {
     this.reevaluate(record, nowMs)
   }
 
-  /** Records an event reported by another node. */
+  /** Records an event emitted by another node. */
   recordPeerReport({ type, id, ...subject }: Report, nowMs: number): void {
     const record = this.getOrCreateRecord(subject)
     record.last = { type, id }
@@ -148,10 +157,10 @@ export class ClusterChanges {
     this.reevaluate(record, nowMs)
   }
 
-  /** Called when the cluster forgets a node that has been gone for a long time. */
+  /** Called when a node that has been gone for a long time is evicted from the cluster table. */
   forget(subject: Subject): void {
     const record = this.subjects.get(toSubjectKey(subject))
-    // Any other state belongs to a newer process with the same node ID.
+    // If the node is up or draining, it has restarted with the same ID, so keep its record.
     if (record?.state === 'left' || record?.state === 'unreachable') this.drop(record)
   }
 
@@ -187,7 +196,7 @@ export class ClusterChanges {
     if (rank === undefined) return void (record.sinceMs = nowMs)
     const { settleMs, report } = this.options
     const type = getDueEventType(record)
-    assert(type !== undefined, 'a pending subject has an event to report')
+    assert(type !== undefined, 'a pending subject must have an event to emit')
     const settleDelayMs = type === 'endpoint.offline' ? settleMs : 0
     if (nowMs - record.sinceMs < settleDelayMs + rank * TAKEOVER_DELAY_MS) return
     if (type === 'endpoint.online' && this.options.isBehind?.() === true) return
@@ -196,7 +205,10 @@ export class ClusterChanges {
     this.reevaluate(record, nowMs)
   }
 
-  /** Caps the number of remembered offline endpoints, which would otherwise grow without bound. */
+  /**
+   * Tracks an offline endpoint, and evicts the oldest one if there are more than
+   * OFFLINE_ENDPOINTS_MAX.
+   */
   private trackOffline(record: SubjectRecord): void {
     if (record.state !== 'offline') return void this.offline.delete(record)
     this.offline.add(record)

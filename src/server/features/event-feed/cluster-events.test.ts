@@ -40,22 +40,22 @@ const REPORTS = Array.from({ length: 12_000 }, (_, i): Report => {
   return { kind: 'endpoint', name: `e${i}`, type: 'endpoint.online', id: `${i}` }
 })
 
-test('fetchPeerReports: a starting node gets the reports of its running peers', async () => {
+test('fetchPeerReports: a starting node learns from its running peers which changes were already reported', async () => {
   expect(await new World({ n2: undefined, n3: REPORTS }).learns()).toEqual(REPORTS)
 })
 
-test('fetchPeerReports: a single node treats everything as unreported', async () => {
+test('fetchPeerReports: a node without peers treats all cluster state as not yet reported', async () => {
   expect(await new World({}).learns()).toEqual([])
 })
 
-test('fetchPeerReports: when all nodes are starting, the oldest treats everything as unreported', async () => {
+test('fetchPeerReports: when all nodes are starting, the oldest node treats all cluster state as not yet reported', async () => {
   const world = new World({ n2: undefined, n3: undefined })
   expect(await world.learns()).toBeUndefined()
   world.isOldest = true
   expect(await world.learns()).toEqual([])
 })
 
-test('fetchPeerReports: with only older peers, the existing state counts as already reported', async () => {
+test('fetchPeerReports: if all peers run an older release, the existing cluster state counts as already reported', async () => {
   const world = new World({ n2: 'old' })
   world.isOldest = true
   expect(await world.learns()).toBeUndefined()

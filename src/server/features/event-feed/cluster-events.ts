@@ -9,7 +9,7 @@ import type { NewEvent, PikoEvent } from '../../events/event.ts'
 import { toRouteKey, splitRouteKey } from '../../tenants/route-key.ts'
 import { ClusterChanges, type Report, type Subject, type SubjectState } from './cluster-changes.ts'
 
-/** How often to check pending changes that have not become events yet. */
+/** How often to check whether a pending state change is due to be emitted as an event. */
 const TICK_MS = 500
 
 export interface ClusterEventsOptions {
@@ -18,13 +18,16 @@ export interface ClusterEventsOptions {
   readonly calls: Calls
   readonly order: NodeOrder
   readonly isIsolated: () => boolean
-  /** Whether there is a peer whose reports `catchUp` has not read yet. */
+  /** Whether this node has yet to sync the last events from some peer. */
   readonly isBehind: () => boolean
-  /** How long an endpoint must have no upstreams before it is reported as offline. */
+  /**
+   * The debounce period: how long an endpoint must have no upstreams before `endpoint.offline` is
+   * emitted.
+   */
   readonly settleMs: number
 }
 
-/** Watches the routing table and emits events on the bus as nodes and endpoints come and go. */
+/** Watches the routing table and emits an event whenever a node or an endpoint changes state. */
 export class ClusterEvents implements ClusterTableWatcher {
   readonly handler = listHandler(REPORTS_CALL, () =>
     this.changes.hasBegun ? this.changes.reports() : undefined,
@@ -32,7 +35,8 @@ export class ClusterEvents implements ClusterTableWatcher {
   private readonly options: ClusterEventsOptions
   private readonly changes: ClusterChanges
   /**
-   * The IDs of the reports loaded from disk. Reports from a node that kept running override them.
+   * The IDs of the events loaded from disk. They may be stale, so events from a running peer take
+   * precedence.
    */
   private savedIds: ReadonlySet<string> = new Set()
   private readonly timer: NodeJS.Timeout
@@ -58,8 +62,8 @@ export class ClusterEvents implements ClusterTableWatcher {
   }
 
   /**
-   * Starts reporting once this node has fetched its peers' reports. Falls back to `saved` if the
-   * peers have none.
+   * Fetches the last event of each node and endpoint from the peers, then starts emitting events.
+   * Uses the events saved on disk if the peers have none.
    */
   async begin(saved: readonly Report[]): Promise<void> {
     const { table, order, calls } = this.options
@@ -74,14 +78,19 @@ export class ClusterEvents implements ClusterTableWatcher {
     this.changes.begin(isFirst ? saved : reports, performance.now())
   }
 
-  /** Fetches a peer's endpoint reports that this node did not have when it started. */
+  /**
+   * Syncs the last event of each endpoint from a peer, to fill in what this node missed at startup.
+   */
   async catchUp(nodeId: string): Promise<void> {
     const reports = (await readList(this.options.calls, nodeId, REPORTS_CALL)) ?? []
     const endpointReports = (reports as readonly Report[]).filter(({ kind }) => kind === 'endpoint')
     this.changes.mergeReports(endpointReports, performance.now(), this.savedIds)
   }
 
-  /** Returns the reports of the online endpoints, or undefined before `begin`. */
+  /**
+   * Returns the `endpoint.online` event of each online endpoint, or undefined if this node has not
+   * started emitting events.
+   */
   getOnlineReports(): Report[] | undefined {
     if (!this.changes.hasBegun) return undefined
     return [...this.changes.reports()].filter(({ type }) => type === 'endpoint.online')
@@ -125,8 +134,8 @@ function toEventSubject({ kind, name }: Subject): Pick<NewEvent, 'subject' | 'te
 }
 
 /**
- * The inverse of `toEventSubject`. Returns undefined for events that are not node or endpoint
- * reports.
+ * Converts a node or endpoint state change event to a LastEvent. Returns undefined for other
+ * events.
  */
 function toReport({ type, id, subject, tenantId }: PikoEvent): Report | undefined {
   if (type === 'node.uninformed') return undefined
@@ -136,13 +145,17 @@ function toReport({ type, id, subject, tenantId }: PikoEvent): Report | undefine
 }
 
 /**
- * RPC that fetches the last report for each subject. A node that is still starting returns no list.
+ * RPC that fetches the last event of each node and endpoint. A node that is still starting returns
+ * no list.
  */
 export const REPORTS_CALL = defineListCall('event-reports')
 
 const RETRY_MS = 500
 
-/** How long a starting node keeps asking its peers before it proceeds without their reports. */
+/**
+ * How long a starting node retries fetching the last events from its peers before it proceeds
+ * without them.
+ */
 const FETCH_TIMEOUT_MS = 10_000
 
 interface FetchReportsOptions {
@@ -156,12 +169,13 @@ interface FetchReportsOptions {
 }
 
 /**
- * Fetches the peers' reports for a starting node, which would otherwise report every endpoint
- * again:
+ * Fetches the last event of each node and endpoint from a peer. Without these, a starting node
+ * would emit duplicate events for every endpoint.
  *
- *     no peers, or all are starting and this node is the oldest    []: report everything
- *     a running peer responds                                      that peer's reports
- *     only older releases, or no peer responds                     undefined: report only changes
+ *     situation                                        result
+ *     no peers, or all starting and this node oldest   []: emit events for the current state
+ *     a running peer responds                          that peer's last events
+ *     only older releases, or no peer responds         undefined: emit only for future changes
  */
 export async function fetchPeerReports(
   options: FetchReportsOptions,

@@ -19,7 +19,7 @@ const TICK_MS = 500
  * Makes the events of the whole cluster available through every node's admin API.
  *
  *     sources ─▶ bus ─┬─▶ log                keeps the most recent events
- *                ▲    └─▶ peers              their events arrive on the bus in turn
+ *                ▲    └─▶ peers              send their own events to this bus
  *                └────────────┘
  */
 export const eventFeed = definePrimaryFeature({
@@ -82,15 +82,15 @@ export const eventFeed = definePrimaryFeature({
 const parseSaved = shapeValidator({ name: 'text', id: 'text' })
 
 /**
- * Persists in `state_dir` which endpoints have been reported as online, so that a restart does not
- * report them again.
+ * Persists the last `endpoint.online` events in `state_dir`, so that they are not emitted again
+ * after a restart.
  */
 class SavedReports {
-  /** The file's contents at startup. */
+  /** The events that were loaded from the state file at startup. */
   loaded: readonly Report[] = []
   readonly state: SavedState
 
-  /** `online` returns undefined until the node has started reporting. */
+  /** `getOnlineEvents` returns undefined until the node has started emitting events. */
   constructor(
     { config, events, logger }: Pick<NodeServices, 'config' | 'events' | 'logger'>,
     online: () => readonly Report[] | undefined,

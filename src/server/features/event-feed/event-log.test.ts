@@ -43,7 +43,7 @@ test('EventLog: resuming from the end of an empty log returns all later events',
   expect(idsOf(log.after(log.end))).toBe('')
 })
 
-test('EventLog: missed events from before startup are ordered first', () => {
+test('EventLog: backfilled events from before startup are ordered before newer events', () => {
   const log = new EventLog('l1', 3)
   log.add(event('c'))
   log.add(event('d'))

@@ -7,20 +7,24 @@ import { interleave } from '../../events/interleave.ts'
  */
 export const EVENTS_MAX = 5_000
 
-/** Nodes may receive concurrent events in different orders, but no further apart than this. */
+/**
+ * The maximum reordering of events between nodes. A client that resumes on a different node is sent
+ * this much history again.
+ */
 const OVERLAP_MS = 10_000
 
 /**
- * The most recent events of the whole cluster, in the order in which this node received them. A
- * reconnecting reader resumes from the position of the last event that it received.
+ * A bounded log of the cluster's most recent events, in the order in which this node received them.
+ * A reconnecting client resumes from a position (a cursor) that identifies the last event it
+ * received.
  */
 export class EventLog {
   /**
-   * Identifies this log in positions, since other nodes and earlier processes have a different
-   * event order.
+   * A unique ID for this log, included in every cursor. Needed because each node, and each restart,
+   * may order events differently.
    */
   private readonly name: string
-  /** Keyed by event ID, oldest first. */
+  /** The events by ID, oldest first. */
   private readonly events: BoundedMap<string, PikoEvent>
 
   constructor(name: string, eventsMax = EVENTS_MAX) {
@@ -53,15 +57,15 @@ export class EventLog {
     return `${id}.${this.name}`
   }
 
-  /** The position of the newest event. */
+  /** The cursor of the newest event. */
   get end(): string {
     return this.getPosition(this.all().at(-1) ?? { id: '' })
   }
 
   /**
-   * Returns the events after a position, oldest first. If the position is from another node's log
-   * or is a bare event ID, the result may repeat a few events so that none is missed. If the
-   * position's event has been evicted, returns all events.
+   * Returns the events after a cursor, oldest first. If the cursor comes from another node or is a
+   * bare event ID, a few events may be repeated to avoid gaps. If the cursor's event has been
+   * evicted, returns all events.
    */
   after(position: string): readonly PikoEvent[] {
     const [id, name] = position.split('.')

@@ -18,11 +18,11 @@ const TYPES = Object.keys(EVENT_TYPES) as EventType[]
 
 const event = object('Event', 'A change in the cluster.', {
   id: text('The event ID. It is the same on every node and in webhooks.'),
-  type: stringEnum('What happened.', TYPES),
-  timestamp: time('When the event was reported.'),
+  type: stringEnum('The event type.', TYPES),
+  timestamp: time('When the event was emitted.'),
   subject: text('What changed: a node ID, an endpoint ID, a port, a limit or a token.'),
   tenant_id: text("The endpoint's tenant; empty if it has none."),
-  node_id: text('The node that reported the event.'),
+  node_id: text('The node that emitted the event.'),
   data: dictionary('Additional details, which depend on the event type.', { json: {} }),
 })
 
@@ -36,7 +36,7 @@ const filter = {
     ),
   ),
   tenant: optional(mayBeEmpty(text('Only events of this tenant.'))),
-  subject: optional(mayBeEmpty(text('Only events of this node, endpoint, port, limit or token.'))),
+  subject: optional(mayBeEmpty(text('Only events about this node, endpoint, port, limit or token.'))),
 }
 
 /** The filters of an event query. */
@@ -46,12 +46,13 @@ export interface EventSearch {
   readonly subject?: string | undefined
 }
 
-/** Where an event stream starts. */
+/** The starting point of an event stream. */
 export interface EventStart {
   /** The number of past events to send first. */
   readonly last: number
   /**
-   * The position of the last event that the client received. If set, the stream resumes after it.
+   * The cursor of the last event that the client received (`Last-Event-ID`). If set, the stream
+   * resumes after that event.
    */
   readonly after: string | undefined
 }
@@ -60,7 +61,7 @@ export interface EventFeedContext {
   readonly view: {
     /** Returns the most recent matching events, oldest first. */
     recent(search: EventSearch, limit: number): readonly EventDocument[]
-    /** Sends events until the stream closes. */
+    /** Streams matching events to the client until the stream closes. */
     follow(
       search: EventSearch,
       start: EventStart,

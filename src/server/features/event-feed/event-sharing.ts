@@ -20,11 +20,11 @@ export class EventSharing {
   readonly shared: PeerLists<PikoEvent>
   private readonly log: EventLog
   /**
-   * The IDs of events that were added to the log by a sync but never delivered on the bus. They are
-   * delivered if the broadcast from their node still arrives.
+   * The IDs of events that a sync added to the log without delivering them to subscribers. If the
+   * broadcast of such an event arrives later, it is delivered rather than dropped as a duplicate.
    */
   private readonly undeliveredIds = new Set<string>()
-  /** Buffers local events until `start` is called. Undefined afterwards. */
+  /** Buffers local events until broadcasting starts. Undefined afterwards. */
   private startupBuffer: PikoEvent[] | undefined = []
 
   constructor({ bus, log, ...options }: EventSharingOptions) {
@@ -32,7 +32,8 @@ export class EventSharing {
     const onMessage = (message: unknown) => {
       const event = parseEvent(message)
       if (event === undefined) return
-      // Deduplicate by ID: two nodes that report the same change use the same ID.
+      // Deduplicate by event ID. If two nodes emit an event for the same change, they use the same
+      // ID.
       if (this.undeliveredIds.delete(event.id) || !log.has(event.id)) bus.deliver(event)
     }
     this.shared = new PeerLists({
@@ -51,7 +52,7 @@ export class EventSharing {
     })
   }
 
-  /** Starts broadcasting. Call it once this node knows its peers. */
+  /** Starts broadcasting events. Call this once the node has discovered its peers. */
   start(): void {
     for (const event of this.startupBuffer ?? []) this.shared.updates.send(event)
     this.startupBuffer = undefined

@@ -5,7 +5,7 @@ import { matchesFilter } from '../../events/event-filter.ts'
 import type { EventLog } from './event-log.ts'
 import { toEventDocument, type EventDocument, type PikoEvent } from '../../events/event.ts'
 
-/** Serves the cluster's events to the admin API, both retained and live. */
+/** Serves the cluster's past and live events to the admin API. */
 export class EventView {
   private readonly bus: EventBus
   private readonly log: EventLog

@@ -11,5 +11,5 @@ export const eventsSection = section(
         'that reconnect within this time cause no event.',
     }),
   },
-  { help: 'The events reported by the API, `piko status events` and webhooks.' },
+  { help: 'Cluster events, as delivered by the API, `piko status events` and webhooks.' },
 )

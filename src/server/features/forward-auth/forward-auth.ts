@@ -49,7 +49,7 @@ class ForwardAuth implements AccessMethod {
     })
     const client = clientNetwork(accessRequest.clientAddress)
     const shares = this.inFlight.get(forwardUrl) ?? new FairShares(IN_FLIGHT_MAX)
-    if (!shares.tryAcquire(client)) return failureReply('too many requests wait for it')
+    if (!shares.tryAcquire(client)) return failureReply('too many requests are waiting for the auth server')
     this.inFlight.set(forwardUrl, shares)
     try {
       const response = await this.client.send(
@@ -66,14 +66,17 @@ class ForwardAuth implements AccessMethod {
     }
   }
 
-  /** The auth server decides on every request, so this is only reached for a revoked caller. */
+  /**
+   * Returns 403. Only called for a revoked caller, because the auth server handles every other
+   * denial.
+   */
   challenge(): LocalReply {
     return requestError(403, DENIALS['revoked-token'].error)
   }
 
   /**
-   * Returns the endpoint's own host. The client's Host header is never trusted, because a host that
-   * the auth server allows could be used to reach any endpoint.
+   * Returns the endpoint's canonical host name. The client's Host header is not trusted: a client
+   * could otherwise reach any endpoint by sending a host that the auth server allows.
    */
   private getEndpointHost({
     request: { host, endpointId = '' },
@@ -99,15 +102,15 @@ export const forwardAuth = defineFeature({
 })
 
 /**
- * Headers not sent to the auth server: those about the body, and those with which a client could
- * impersonate Piko.
+ * Client headers that are not sent to the auth server: headers that describe the body, and headers
+ * that a client could use to spoof the request details set by Piko.
  */
 const EXCLUDED_HEADERS = /^(content-length|expect|accept-encoding|x.original.*)$/i
 
 /**
  * Builds the headers of the auth subrequest: the client's headers, plus the request details in the
- * conventions of Traefik (X-Forwarded-*) and nginx (X-Original-*). `host` must be the endpoint's
- * own host, since the auth server selects its policy by it.
+ * formats of Traefik (X-Forwarded-*) and nginx (X-Original-*). `host` must be the endpoint's
+ * canonical host name, because the auth server uses it to select a policy.
  */
 function buildAuthHeaders(
   accessRequest: AccessRequest,
@@ -128,7 +131,8 @@ function buildAuthHeaders(
     'x-forwarded-proto': [scheme],
     'x-forwarded-host': [host],
     'x-forwarded-uri': [target],
-    // The auth server may have CIDR rules too. Without this header it would see this node's IP.
+    // Always send this header, since the auth server may have its own CIDR rules and would
+    // otherwise use this node's IP.
     'x-forwarded-for': [isAddressUnverified ? '0.0.0.0' : clientAddress],
     'x-original-method': [method],
     'x-original-uri': [target],
@@ -169,7 +173,8 @@ function toProof(
     )
     return value === '' ? [] : [name, value]
   })
-  // oauth2-proxy refreshes its session with a cookie, which shared caches must not store.
+  // Pass on Set-Cookie, which oauth2-proxy uses to refresh its session. Shared caches must not
+  // store such a response.
   const cookies = headerValues(headers, 'set-cookie').flatMap((cookie) => ['Set-Cookie', cookie])
   return {
     method: 'forward',

@@ -37,7 +37,7 @@ export class ForwardClient {
   private readonly httpPool = createPool(undefined)
   private httpsPool = createPool(undefined)
   private settings: ClientTlsSettings
-  /** Undefined after a settings change, until the new TLS files have been loaded. */
+  /** The loaded TLS files. Undefined after a settings change, until they are reloaded. */
   private files: ClientTlsFiles | undefined
 
   /** Throws a TlsError if the TLS files cannot be loaded. */
@@ -55,8 +55,8 @@ export class ForwardClient {
   }
 
   /**
-   * Sends an auth subrequest. Resolves with the response, or with an error message if there is
-   * none.
+   * Sends an auth subrequest. Resolves with the response, or with an error message if the request
+   * failed.
    */
   async send(url: URL, headers: Record<string, string[]>): Promise<ForwardResponse | string> {
     const { dialer, headBytesMax } = this
@@ -74,14 +74,14 @@ export class ForwardClient {
       const body = await readBytes(response, BODY_BYTES_MAX)
       return { status: response.statusCode ?? 0, fields: response.rawHeaders, body }
     } catch (error) {
-      return signal.aborted ? 'no response in time' : this.describeFailure(toError(error), url)
+      return signal.aborted ? 'the request timed out' : this.describeFailure(toError(error), url)
     }
   }
 
   /**
-   * Returns the HTTPS pool, replacing it if the TLS files or settings have changed. A busy
-   * connection never times out, so it could otherwise outlive the CA that verified it. Old
-   * connections only finish their in-flight requests.
+   * Returns the HTTPS connection pool, replacing it if the TLS files or settings have changed.
+   * Otherwise a busy keep-alive connection could stay in use after its CA is no longer trusted.
+   * Connections in the old pool close after their in-flight requests.
    */
   private getHttpsPool(): Pool {
     this.files ??= new ClientTlsFiles(this.settings, SETTINGS_PATH, this.logger)
@@ -96,7 +96,7 @@ export class ForwardClient {
 
   private describeFailure(error: Error, { protocol }: URL): string {
     if (errorCode(error) === 'HPE_HEADER_OVERFLOW') {
-      return 'the head of its response exceeds proxy.http.max_header_bytes'
+      return 'the response headers exceed proxy.http.max_header_bytes'
     }
     const failure = protocol === 'https:' && explainTlsFailure(error, this.settings.cert !== '')
     return failure ? `${failure} (proxy.forward.tls)` : describeError(error)

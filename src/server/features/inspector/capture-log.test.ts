@@ -48,14 +48,14 @@ test('CaptureLog: evicts the oldest requests when the count or byte limit is exc
   )
 })
 
-test('CaptureLog: an oversized request loses its headers but keeps its request line', () => {
+test('CaptureLog: an oversized request is stored with its request line but without its headers', () => {
   const log = new CaptureLog()
   const headers = { 'X-Long': ['x'.repeat(REQUEST_BYTES_MAX)] }
   log.add(request('/a', { status: 431, request_headers: headers }))
   expect(log.readPage(0).requests).toMatchObject([{ path: '/a', status: 431, request_headers: {} }])
 })
 
-test('joinParts: defers parts over the size limit to the next page', () => {
+test('joinParts: defers entries that exceed the page size limit to the next page', () => {
   const logs = Array.from({ length: 20 }, () => new CaptureLog())
   for (const log of logs) log.add(request('x'.repeat(60_000)))
   const parts = joinParts(logs.map((log) => log.readPage(0)))

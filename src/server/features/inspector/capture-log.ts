@@ -16,11 +16,11 @@ const TRUNCATED_PATH_MAX = 1_000
 
 /** One process's part of a page of captured requests. */
 export interface CapturePart {
-  /** Identifies the log. A restarted process has a new ID. */
+  /** The ID of the process's capture log. Changes when the process restarts. */
   readonly logId: string
   readonly requests: readonly CapturedRequestDocument[]
   readonly byteLength: number
-  /** The sequence numbers of the request before this page and of the last request in it. */
+  /** The page's range of sequence numbers: from `after` (exclusive) to `last` (inclusive). */
   readonly after: number
   readonly last: number
   readonly hasMore: boolean
@@ -77,8 +77,8 @@ export class CaptureLog {
 }
 
 /**
- * Merges the parts from all processes of a node. Parts that exceed the page size limit are deferred
- * to the next page.
+ * Merges the captured requests from all processes of a node into one page. Parts that exceed the
+ * page size limit are deferred to the next page.
  */
 export function joinParts(parts: readonly CapturePart[]): CapturePart[] {
   let byteLength = 0

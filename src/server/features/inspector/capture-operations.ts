@@ -51,9 +51,9 @@ const capturedRequest = object('CapturedRequest', 'A captured request.', {
 
 const capturedRequests = object('CapturedRequests', 'A capture and one page of its requests.', {
   ...captureProperties,
-  bodies: flag('Whether the responding node records bodies (`admin.inspector.bodies`).'),
+  bodies: flag('Whether the responding node records request and response bodies (`admin.inspector.bodies`).'),
   requests: list('The requests after the cursor, oldest first.', capturedRequest),
-  total: integer('The number of requests that the nodes hold for this capture.'),
+  total: integer('The number of requests stored for this capture, across all nodes.'),
   dropped: integer('The number of older requests that were evicted to make room.'),
   next: optional(text('The `cursor` for the next page. Omitted on the last page.')),
   latest: text('The `cursor` for requests recorded after this response.'),
@@ -62,7 +62,7 @@ const capturedRequests = object('CapturedRequests', 'A capture and one page of i
 
 const deleted = object(
   'DeletedCapture',
-  'The capture and its requests are deleted.',
+  'The result of deleting a capture and its requests.',
   WRITE_RESULT_PROPERTIES,
 )
 

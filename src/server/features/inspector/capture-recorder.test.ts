@@ -24,7 +24,7 @@ function outcomeOf(endpointId = 'shop', tenantId?: string): Outcome {
     host: 'shop.example',
     target: '/a?key=s3cret',
     protocol: 'HTTP/1.1',
-    fields: ['Authorization', 's3cret', 'X-Shop', 'berlin', 'Referer', 'http://a/?s3cret'],
+    headers: ['Authorization', 's3cret', 'X-Shop', 'berlin', 'Referer', 'http://a/?s3cret'],
   } as unknown as EdgeRequest
   return {
     request,
@@ -76,7 +76,7 @@ test('CaptureRecorder: records only the captured endpoint in the captured tenant
   expect(recorded(ofAcme)).toHaveLength(2)
 })
 
-test('CaptureRecorder: records a request that is in flight when the capture ends, but not a later one', () => {
+test('CaptureRecorder: records a request that is in flight when the capture ends, but not a request that starts afterwards', () => {
   const { recorder, recorded } = recorderOf()
   recorder.set(SHOP, TERMS)
   vi.setSystemTime(TERMS.untilMs + 10_000)
@@ -86,7 +86,7 @@ test('CaptureRecorder: records a request that is in flight when the capture ends
   expect(recorded()).toHaveLength(1)
 })
 
-test('CaptureRecorder: discards the requests when a new capture starts or the capture expires', () => {
+test('CaptureRecorder: discards recorded requests when a new capture starts or the capture expires', () => {
   const { recorder, recorded } = recorderOf()
   recorder.set(SHOP, TERMS)
   recorder.finished(outcomeOf(), { durationMs: 1 })
@@ -99,7 +99,7 @@ test('CaptureRecorder: discards the requests when a new capture starts or the ca
   expect(recorder.isActive).toBe(false)
 })
 
-test('CaptureRecorder: records bodies only if the setting is enabled', () => {
+test('CaptureRecorder: records bodies only if body capture is enabled', () => {
   const { recorder, recorded } = recorderOf({ bodies: true })
   const outcome = outcomeOf()
   expect(recorder.bodyObserver(outcome.request)).toBeUndefined()

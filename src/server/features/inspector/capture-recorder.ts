@@ -12,7 +12,7 @@ import { RequestDocuments } from './request-documents.ts'
 
 /** A capture's ID and schedule, as replicated to all nodes. Times are Unix time in ms. */
 export interface CaptureSchedule {
-  /** Unique per capture, even for the same endpoint. */
+  /** The capture ID. A new capture of the same endpoint gets a new ID. */
   readonly id: string
   readonly untilMs: number
   /** When the capture and its requests are deleted. */
@@ -33,8 +33,8 @@ export interface CaptureRecorderOptions {
 }
 
 /**
- * Records the requests for captured endpoints that clients send to this process. A request is
- * recorded if it was in flight while the capture was running. With no captures, the overhead is two
+ * Records this process's requests for endpoints that have a running capture. A request is recorded
+ * if it was in flight at any time during the capture. With no captures, the overhead is two
  * comparisons per request.
  */
 export class CaptureRecorder implements RequestWatcher {
@@ -107,7 +107,8 @@ export class CaptureRecorder implements RequestWatcher {
   }
 
   /**
-   * Returns the route key that a request asks for. The tenant is unknown if the token was rejected.
+   * Returns the route key of the requested endpoint. If the request's token was rejected, the
+   * tenant is unknown and defaults to ''.
    */
   private getRouteKey({ endpointId, tenantId = '' }: EdgeRequest): RouteKey | undefined {
     if (endpointId === undefined) return undefined
@@ -142,7 +143,7 @@ class CapturedBodies implements BodyObserver {
 /** The number of bytes of each body that are kept and shown. */
 export const BODY_BYTES_MAX = 4_096
 
-/** A body that decompresses to more than this is shown as it was sent. */
+/** The maximum decompressed size of a body excerpt. A larger excerpt is shown undecoded. */
 const DECODED_BYTES_MAX = 256 * 1024
 
 /** Decompressors that tolerate truncated input, since only the start of a body is kept. */

@@ -34,13 +34,14 @@ const CAPTURE = defineRecordKind<CaptureRecord>({
 })
 
 /**
- * RPC that reads captured requests. `after` maps each log ID to the sequence number of the last
- * request that the reader has.
+ * RPC that fetches captured requests. `after` maps each capture log ID to the last sequence number
+ * that the caller has received.
  */
 const READ_CALL = defineCall({
   name: 'captured-requests',
   parse: shapeValidator({ routeKey: 'text', captureId: 'text', after: 'object' }),
-  // Requests are private, so untrusted peers that can reach the gossip port must not read them.
+  // Require the cluster secret, because requests may contain private data and untrusted peers may
+  // reach the gossip port.
   needsSecret: true,
   merge: (results: readonly CapturePart[][]) => joinParts(results.flat()),
 })
@@ -49,13 +50,15 @@ const READ_CALL = defineCall({
 const RETENTION_MS = 3_600_000
 
 /**
- * The maximum number of captures, since each can use its full memory allowance in every process.
+ * The maximum number of captures in the cluster. Bounds memory use, since each capture can fill its
+ * buffer in every process.
  */
 const CAPTURES_MAX = 4
 
 /**
- * Lets operators capture an endpoint's requests. A replicated record tells all nodes, including
- * those that join later, how long to record. Each node stores what it records and serves it by RPC.
+ * Lets operators capture an endpoint's requests. The capture's end time is replicated to all nodes,
+ * including nodes that join later. Each node keeps its captured requests in memory and serves them
+ * by RPC.
  */
 class EndpointCaptures implements CaptureStore {
   readonly handlers = [
@@ -179,7 +182,7 @@ function toCaptureDocument({
   }
 }
 
-/** Maps each log ID to the sequence number of the last request that the client has. */
+/** Maps each capture log ID to the last sequence number that the client has received. */
 type CaptureCursor = Readonly<Record<string, number>>
 
 function encodeCursor(cursor: CaptureCursor): string {

@@ -26,7 +26,8 @@ const REQUESTS_CALL = defineCall<RequestQuery, RequestBatch>({
     const query = parseQuery(body)
     return parseFilter(query?.filter) && query
   },
-  // Requests are private, so untrusted peers that can reach the gossip port must not read them.
+  // Require the cluster secret, because requests may contain private data and untrusted peers may
+  // reach the gossip port.
   needsSecret: true,
   merge: mergeBatches,
 })
@@ -34,7 +35,7 @@ const REQUESTS_CALL = defineCall<RequestQuery, RequestBatch>({
 /** How often to poll the nodes for new requests. */
 const POLL_INTERVAL_MS = 1_000
 
-/** The RPC payload: who is watching, and their filter. */
+/** The RPC payload: the ID of the client that is watching requests, and its filter. */
 interface RequestQuery {
   readonly viewerId: string
   readonly filter: RequestFilter
@@ -47,7 +48,7 @@ class RequestFeed implements RequestStreamer {
       this.watcher.take(viewerId, filter, performance.now()),
     ),
   ]
-  /** Buffers this process's requests. */
+  /** Buffers this process's completed requests until they are polled. */
   readonly watcher: RequestTap
   private readonly node: NodeServices
 

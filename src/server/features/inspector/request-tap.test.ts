@@ -4,14 +4,14 @@ import type { Outcome } from '../../routing/client-exchange.ts'
 import { RequestTap } from './request-tap.ts'
 
 function outcome(status = 200, endpointId = 'shop'): Outcome {
-  const fields = ['Host', 'shop.example', 'Authorization', 's3cret', 'User-Agent', 'curl']
+  const headers = ['Host', 'shop.example', 'Authorization', 's3cret', 'User-Agent', 'curl']
   const request = {
     endpointId,
     method: 'GET',
     host: 'shop.example',
     target: '/a?key=s3cret',
     protocol: 'HTTP/1.1',
-    fields,
+    headers,
   } as unknown as EdgeRequest
   return {
     request,

@@ -5,16 +5,18 @@ import type { Outcome } from '../../routing/client-exchange.ts'
 import { WindowCounter } from '../../../std/window-counter.ts'
 import { RequestDocuments } from './request-documents.ts'
 
-/** The maximum number of requests per second sent to a viewer. */
+/**
+ * The maximum number of requests per second that are streamed to one viewer (an admin API client).
+ */
 export const SHOWN_PER_SECOND = 50
 
-/** A viewer that has not polled for this long is considered gone. */
+/** A viewer that has not polled for this long is evicted. */
 const VIEWER_TIMEOUT_MS = 5_000
 
 /** The maximum number of concurrent viewers. A new viewer evicts the oldest. */
 const VIEWERS_MAX = 32
 
-/** The headers included in the output. */
+/** The allowlist of headers shown in the live request stream. */
 const SHOWN_HEADERS = [
   'accept',
   'cache-control',
@@ -45,8 +47,8 @@ interface Viewer {
 }
 
 /**
- * Collects the requests that viewers are watching on this node. With no viewers, the overhead is
- * one comparison per request.
+ * Buffers this process's completed requests for clients of the live request stream (viewers). With
+ * no viewers, the overhead is one comparison per request.
  */
 export class RequestTap implements RequestWatcher {
   private readonly viewers = new BoundedMap<string, Viewer>(VIEWERS_MAX)
@@ -57,7 +59,10 @@ export class RequestTap implements RequestWatcher {
     this.documents = new RequestDocuments(nodeId, SHOWN_HEADERS)
   }
 
-  /** Returns the requests since the viewer's last poll. The first call starts collecting. */
+  /**
+   * Returns the requests completed since the viewer's last poll. The first call registers the
+   * viewer and returns an empty batch.
+   */
   take(viewerId: string, filter: RequestFilter, nowMs: number): RequestBatch {
     this.evictIdleViewers(nowMs)
     const viewer = this.viewers.get(viewerId)

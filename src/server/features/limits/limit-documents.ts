@@ -21,7 +21,7 @@ const quota = (description: string) =>
 
 const nodeLimits = object(
   'NodeLimits',
-  'What a node has rejected, and how much of its quotas is in use.',
+  "A node's rejection counts and quota usage.",
   {
     node_id: text('The node ID.'),
     ports: optional(
@@ -30,15 +30,15 @@ const nodeLimits = object(
         object('', '', {
           port: stringEnum('The port.', ['proxy', 'upstream', 'admin', 'gossip']),
           access: text('A human-readable description, such as `every host with a token`.'),
-          open: flag('Whether the port accepts anyone who can reach the machine.'),
+          open: flag('Whether the port accepts any client that can reach the machine.'),
         }),
       ),
     ),
     exceeded: list(
       'Limits that were exceeded since the node started.',
       object('', '', {
-        limit: text("The name of the limit's setting, or its short name."),
-        total: integer('How many times the limit caused something to be rejected or closed.'),
+        limit: text("The limit's name. For a configurable limit, this is the name of its setting."),
+        total: integer('How many times the limit was exceeded.'),
       }),
     ),
     refusals: list(
@@ -50,8 +50,8 @@ const nodeLimits = object(
       }),
     ),
     bans: list(
-      'Addresses that are temporarily banned for flooding a port. Their connections get no ' +
-        'response.',
+      'IP addresses that are temporarily banned for flooding a port. Connections from these ' +
+        'addresses get no response.',
       object('', '', {
         port,
         address: text('The banned address.'),
@@ -74,8 +74,8 @@ const nodeLimits = object(
         expires_at: time('When the certificate expires.'),
         renew_by: optional(
           time(
-            'When the approaching expiry starts to be reported as a problem. Omitted by nodes ' +
-              'older than 0.4.0.',
+            'The time from which the upcoming expiry is reported as a problem. Omitted by ' +
+              'nodes older than 0.4.0.',
           ),
         ),
       }),

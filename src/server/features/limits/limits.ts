@@ -44,7 +44,7 @@ function buildLimitReport({
   }
 }
 
-/** A limit of zero means unlimited, and is omitted. */
+/** Converts a quota to its API form. A limit of zero means unlimited, and is omitted. */
 function toQuotaDocument({ used, limit }: { readonly used: number; readonly limit: number }) {
   return limit === 0 ? { used } : { used, limit }
 }

@@ -25,8 +25,7 @@ const MISSING_CLAIMS = {
 } as const
 
 /**
- * OIDC login for the dashboard (`admin.login`). The admin port also serves as its own callback
- * host.
+ * OIDC login for the dashboard (`admin.login`). The admin port also serves the OIDC redirect URI.
  */
 export class DashboardLogin implements AdminLogin {
   private readonly config: AdminLoginConfig
@@ -105,8 +104,8 @@ export class DashboardLogin implements AdminLogin {
     const { site, flow, shared, requirements } = this
     const session = flow.sessions.find(rawHeaders, getSiteId(site), Date.now())
     if (session === undefined || shared.isRevoked(session, site)) return undefined
-    // The claim requirements have changed since login, so the user may have claims that the session
-    // did not store.
+    // A session stores only the claims that were required at login. If the requirements have
+    // changed since then, force a new login, unless the session already has write access.
     const isOutdated =
       session.chosenFor !== requirements.digest && this.getAdminScope(session) !== 'write'
     return isOutdated ? undefined : session

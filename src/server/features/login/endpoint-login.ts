@@ -49,12 +49,12 @@ export class EndpointLogin implements AccessMethod {
   private readonly node: LoginServices
   private readonly callbackHost: string
   private readonly flow: LoginFlow
-  /** Caches the last rule that each session satisfied. */
+  /** Caches the access rule that each session most recently satisfied. */
   private readonly satisfiedRules = new WeakMap<Session, AccessRule>()
 
   /**
-   * Protects the login cookies. Applies to every endpoint, because x-piko-endpoint lets a client
-   * reach any service through any host.
+   * Stops upstream services from reading or forging the login cookies. Applies to every endpoint,
+   * because x-piko-endpoint lets a client reach any service through any host.
    */
   readonly filter: RequestFilter = {
     stripHeaders: withoutPikoCookies,
@@ -84,8 +84,8 @@ export class EndpointLogin implements AccessMethod {
   }
 
   /**
-   * Handles all requests to the callback host. No service may respond there, because its service
-   * worker could read the authorization codes.
+   * Handles all requests to the OIDC callback host. These are never proxied, because an upstream
+   * service could install a service worker there and read the authorization codes.
    */
   readonly ownHost = ({ request, clientAddress }: HostRequest): Verdict | Promise<LocalReply> => {
     const { host, target, method } = request
@@ -114,8 +114,8 @@ export class EndpointLogin implements AccessMethod {
     const cookie = sessions.renewIfDue(session, siteId, nowMs, site.prefix)
     const responseHeaders =
       cookie === undefined ? undefined : ['Set-Cookie', cookie, 'Cache-Control', 'private']
-    // Strip the cookies here. The filter would do it too, but at the cost of another copy of the
-    // request.
+    // Strip the login cookies here. The request filter would also strip them, but would have to
+    // copy the request again.
     const remainingHeaders = withoutPikoCookies(headers)
     const expiresAtMs = (usedAtMs: number): number =>
       sessions.getConnectionExpiryMs(session, usedAtMs)
@@ -163,9 +163,9 @@ export class EndpointLogin implements AccessMethod {
   denial({ request, mount }: AccessRequest, caller: Caller): LocalReply | undefined {
     if (!isPageNavigation(request.method, request.headers)) return undefined
     const user = caller.email ?? caller.name ?? caller.subject
-    const text = `You are signed in as ${user}, who has no access here.`
+    const text = `You are signed in as ${user}, but this account does not have access.`
     const link = { href: (mount?.prefix ?? '') + LOGOUT_PATH, text: 'Sign out' }
-    return browserPage({ status: 403, title: 'No access', text, link })
+    return browserPage({ status: 403, title: 'Access denied', text, link })
   }
 
   private getSite({ request, routeKey, mount }: AccessRequest): Site | undefined {
@@ -174,7 +174,10 @@ export class EndpointLogin implements AccessMethod {
     return { url: origin + (mount?.prefix ?? ''), key: routeKey, prefix: mount?.prefix }
   }
 
-  /** Whether the rule may require a claim that the user has but the session did not store. */
+  /**
+   * Whether the session must be refreshed by a new login: it does not satisfy the rule, and the
+   * required claims have changed since it was created.
+   */
   private isOutdated(session: Session, rule: AccessRule, routeKey: RouteKey): boolean {
     if (rule.claims.length === 0 || this.satisfiedRules.get(session) === rule) return false
     if (findUnmetCondition(rule.claims, session) !== undefined) {

@@ -29,8 +29,8 @@ export const LOGOUT_PATH = '/_piko/logout'
 /** The site that a browser logs in to: an endpoint or the dashboard. */
 export interface Site {
   /**
-   * The base URL, without a trailing slash. Comes from the configuration, never from the request
-   * alone.
+   * The site's base URL, without a trailing slash. Always derived from the configuration, never
+   * from the request alone.
    */
   readonly url: string
   /** The endpoint's route key, or '' for the admin port. */
@@ -58,12 +58,12 @@ export interface LoginFlowOptions extends SharedOptions {
   readonly config: LoginConfig
   /** The base URL to which CALLBACK_PATH is appended. */
   readonly callbackUrl: string
-  /** The port's `auth.leeway`. */
+  /** The allowed clock skew for tokens (the port's `auth.leeway`). */
   readonly leewayMs: number
   readonly getRequirements: (site: Site) => ClaimRequirements
 }
 
-/** Where to send a browser after login, and which browser that must be. */
+/** The page to return to after login, and a binding to the browser that started the login. */
 interface ReturnState {
   readonly path: string
   /** The hash of the browser's nonce cookie. */
@@ -77,7 +77,10 @@ type HandOff = ReturnState & { readonly session: Omit<Session, 'renewedAtMs'> }
 const ATTEMPT_TTL_MS = 15 * 60_000
 const HAND_OFF_TTL_MS = 60_000
 
-/** The return path is carried in the OAuth `state` parameter, whose length providers limit. */
+/**
+ * The maximum length of the return path. It is carried in the OAuth `state` parameter, whose length
+ * providers limit.
+ */
 const PATH_MAX = 1_200
 /** The size limit for a cookie's name, value and attributes (RFC 6265 §6.1). */
 const COOKIE_BYTES_MAX = 4_096
@@ -121,8 +124,8 @@ export class LoginFlow {
   }
 
   /**
-   * Responds to a request without a session, directing the client to the login in whatever way it
-   * can follow.
+   * Responds to a request that has no session. Depending on the request type, the response is a
+   * redirect to the login, a sign-in page, or a 401 with the login URL.
    */
   challenge(
     site: Site,
@@ -143,8 +146,8 @@ export class LoginFlow {
         headers: { ...page.headers, 'WWW-Authenticate': 'Bearer' },
       }
     }
-    // A service worker may display this response as a page. Browsers follow Refresh only in that
-    // case.
+    // Add a Refresh header in case a service worker displays this response as a page. Browsers
+    // ignore the header otherwise.
     const refresh = method === 'GET' && { Refresh: `0; url=${href}` }
     const json = { error: LOGIN_REQUIRED.error, login_url: loginUrl }
     return { ...LOGIN_REQUIRED, json, headers: { 'Cache-Control': 'no-store', ...refresh } }
@@ -177,8 +180,8 @@ export class LoginFlow {
     if ('failure' in identity) return this.failurePage(identity, site.url + path)
     const nowMs = Date.now()
     const session = { ...requirements.toUser(identity), issuedAtMs: nowMs }
-    // A browser without the revoked cookie started a normal login, so a revocation can only be
-    // checked now that the user is known.
+    // Check for a revocation now that the user is known. If the provider reused an authentication
+    // from before the revocation, force the user to reauthenticate.
     const authenticatedAtMs = Math.max(identity.authenticatedAtMs ?? nowMs, freshSinceMs ?? 0)
     const wasRevoked = (issuedAtMs: number): boolean =>
       this.options.isRevoked({ ...session, issuedAtMs, renewedAtMs: nowMs }, site)
@@ -202,8 +205,8 @@ export class LoginFlow {
     if (nowMs > handOff.untilMs) return this.expiredPage(returnTo)
     const nonce = this.nonce.read(fields)
     if (nonce === undefined) return browserPage({ ...NO_COOKIE, link: retryLink(returnTo) })
-    // Two tabs started a login at once, and the other tab's nonce cookie won. The page restarts the
-    // login if necessary.
+    // The nonce differs if two tabs started a login at once and the other tab overwrote the nonce
+    // cookie. Redirect to the page, which restarts the login if necessary.
     if (hashNonce(nonce) !== handOff.browser) return redirect(returnTo)
     this.countLogin('done')
     options.logger.info('logged in', { subject: handOff.session.subject, url: site.url })
@@ -287,7 +290,7 @@ const NO_ATTEMPT: BrowserPage = {
 
 const NO_COOKIE: BrowserPage = {
   status: 400,
-  title: 'Sign-in needs cookies',
+  title: 'Sign-in requires cookies',
   text: 'This browser did not start the sign-in, or it blocks cookies from this site.',
 }
 
@@ -308,7 +311,7 @@ const FAILURES = {
   },
 } as const satisfies Record<ProviderFailure['failure'], BrowserPage>
 
-/** Returns the string that binds a sealed value to a site. */
+/** Returns the site's ID, which binds an encrypted cookie or ticket to that site. */
 export function getSiteId({ url, key }: Site): string {
   return `${url} ${key}`
 }

@@ -12,7 +12,7 @@ const LOGGED_OUT_CALL = defineCall<string, null>({
   merge: () => null,
 })
 
-/** The maximum number of recent logouts that a process remembers. */
+/** The maximum number of logged-out session IDs that a process keeps. */
 const REMEMBERED_MAX = 50_000
 
 /**

@@ -13,7 +13,10 @@ export interface ProviderFailure {
    * - `stale`: the provider did not reauthenticate the user although that was required.
    */
   readonly failure: 'unavailable' | 'denied' | 'refused' | 'stale'
-  /** For the log only. May contain internal addresses and attacker-controlled text. */
+  /**
+   * The full error message, for logs only. May contain internal addresses and attacker-controlled
+   * text.
+   */
   readonly reason: string
   /** The part of the reason that may be shown in the browser. */
   readonly note?: string
@@ -44,7 +47,7 @@ export function toProviderFailure(error: unknown): ProviderFailure {
   const status = cause instanceof Response ? ` (status ${cause.status})` : ''
   const reason = (describeError(error) + status).slice(0, REASON_MAX)
   if (errorCode(error) !== ISSUER_MISMATCH) return { failure: 'unavailable', reason }
-  return { failure: 'refused', reason, note: 'the provider names another issuer than the settings' }
+  return { failure: 'refused', reason, note: "the provider's issuer does not match the configured issuer" }
 }
 
 /** Creates a failure whose reason may be shown in the browser. */

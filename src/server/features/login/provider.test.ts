@@ -13,8 +13,8 @@ test.each([
   ['a', 'ann'],
   ['b', 'refused'],
 ])(
-  'createClientConfiguration: with a multi-tenant issuer, a token issued by tenant a with ' +
-    'tid %s is %s',
+  'createClientConfiguration: with a multi-tenant issuer, a token issued by tenant "a" with ' +
+    'the tid claim %s is %s',
   async (tid, outcome) => {
     const document = { issuer: `${ENTRA}/{tenantid}/v2.0`, token_endpoint: `${ENTRA}/token` }
     const metadata = await readMetadata(COMMON, async () => JSON.stringify(document), true)

@@ -20,7 +20,7 @@ import { toProviderFailure, type ProviderFailure, publicFailure } from './provid
 /** A user's claims, from the ID token and the userinfo endpoint. */
 export interface ProvidedClaims {
   readonly idToken: Claims & { readonly sub: string }
-  /** Empty if the userinfo request was not needed. */
+  /** The claims from the userinfo endpoint. Empty if that request was not needed. */
   readonly userinfo: Claims
 }
 
@@ -47,7 +47,7 @@ export interface ProviderOptions {
   readonly redirectUri: string
   /** The settings path to use in error messages, such as `proxy: login`. */
   readonly settingsPath: string
-  /** The port's `auth.leeway`. */
+  /** The allowed clock skew for tokens (the port's `auth.leeway`). */
   readonly leewayMs: number
   readonly logger: Logger
 }
@@ -120,8 +120,8 @@ export class OidcProvider {
         nonce: deriveNonce(verifier),
         code_challenge: hash('sha256', verifier, 'base64url'),
         code_challenge_method: 'S256',
-        // Both parameters force a new login, but only max_age makes the ID token prove it (OIDC
-        // Core §3.1.2.1).
+        // Both `prompt` and `max_age` force a new login, but only `max_age` requires `auth_time` in
+        // the ID token as proof (OIDC Core §3.1.2.1).
         ...(freshSinceMs !== undefined && { prompt: 'login', max_age: '0' }),
       })
     } catch (error) {
@@ -140,7 +140,7 @@ export class OidcProvider {
   ): Promise<LoginResult | ProviderFailure> {
     const network = clientNetwork(clientAddress)
     if (!this.codeExchanges.tryAcquire(network)) {
-      return this.logFailure({ failure: 'unavailable', reason: 'too many logins at once' })
+      return this.logFailure({ failure: 'unavailable', reason: 'too many concurrent logins' })
     }
     try {
       const client = await this.client()
@@ -172,9 +172,9 @@ export class OidcProvider {
   }
 
   /**
-   * Fetches the userinfo claims, or none if the provider has none for this token. AD FS, for
-   * example, rejects every token issued for one of its APIs. The ID token alone then decides, which
-   * can only reduce access.
+   * Fetches the userinfo claims. Returns no claims if there is no userinfo endpoint or it rejects
+   * the access token, as AD FS does for tokens issued for one of its APIs. Only the ID token's
+   * claims are then used, which can only reduce access.
    */
   private async userinfo(
     { library, configuration, metadata }: Client,
@@ -203,8 +203,8 @@ export class OidcProvider {
     if (!isObject(names)) return
     const claims = Object.keys(names).join(', ').slice(0, 100)
     const reason =
-      `the provider sent only a reference to ${claims} (distributed claims), as it does for ` +
-      'too many groups'
+      `the provider sent ${claims} as distributed claims, which Piko does not fetch; this ` +
+        'happens when a user has too many groups'
     this.warn('login lacks claims', reason, { subject: String(sub) })
   }
 
@@ -239,8 +239,8 @@ export class OidcProvider {
 
   /**
    * Adds client authentication to a token request. HTTP Basic is the default (RFC 8414 §2). The
-   * library's version would also escape `-`, `_` and `.`, which breaks providers that do not decode
-   * the credentials.
+   * `openid-client` implementation is not used because it also escapes `-`, `_` and `.`, which
+   * breaks providers that do not decode the credentials.
    */
   private readonly authenticate: OpenId.ClientAuth = (server, _client, body, headers) => {
     const { clientId, clientSecret } = this.config
@@ -267,7 +267,7 @@ export class OidcProvider {
     })
     const bytes = await readBytes(response, RESPONSE_BYTES_MAX)
     const { statusCode: status = 0 } = response
-    if (status >= 500 || status === 429) throw new Error(`${url.pathname} has status ${status}`)
+    if (status >= 500 || status === 429) throw new Error(`${url.pathname} responded with status ${status}`)
     const responseHeaders = { 'content-type': response.headers['content-type'] ?? '' }
     return new Response(bytes.length === 0 ? null : bytes, { status, headers: responseHeaders })
   }
@@ -314,10 +314,12 @@ const NO_AUTH_TIME =
   'the provider does not send auth_time, so it may not have reauthenticated the user'
 
 /**
- * Returns when the user authenticated. The login's age is the difference between two provider
- * timestamps, so clock skew does not matter. A provider that advertises `auth_time` sends it when
- * `max_age` is set, so its absence means that someone removed `max_age` from the URL. Requiring it
- * from other providers would lock out everyone who has logged out.
+ * Returns when the user authenticated, by the local clock. The login's age is computed from two
+ * provider timestamps, so clock skew does not matter.
+ *
+ * If `auth_time` is missing although the provider advertises it, someone must have removed
+ * `max_age` from the URL, so this returns 0. For other providers it returns undefined, since
+ * requiring the claim would lock out every user who has logged out.
  */
 function getAuthenticationTime(
   { iat, auth_time: authTime }: OpenId.IDToken,

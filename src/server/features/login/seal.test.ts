@@ -26,7 +26,7 @@ test('Seal: during secret rotation, values sealed with the old or the new secret
   expect(done.open(old.seal(1, ''), '')).toBeUndefined()
 })
 
-test('Seal: rejects any string that it did not produce', () => {
+test('Seal: refuses to decrypt any string that it did not encrypt', () => {
   const text = seal.seal('value', '')
   fc.assert(
     fc.property(fc.nat(text.length), fc.nat(text.length), fc.string(), (at, count, put) => {

@@ -9,13 +9,13 @@ const CIPHER = 'aes-256-gcm'
 const NONCE = Buffer.alloc(12)
 
 /**
- * Encrypts and authenticates values that browsers store on the cluster's behalf, so that nodes stay
+ * Authenticated encryption for cookies and tickets that browsers store, which keeps the nodes
  * stateless.
  *
  *     base64url( salt (16) │ JSON encrypted with AES-256-GCM │ tag (16) )
  *
- * A value can only be decrypted with the same purpose and site ID that it was sealed with. Anyone
- * can make a node seal an unlimited number of values, more than random nonces safely allow under
+ * A value can only be decrypted with the purpose and site ID that it was encrypted with. Any client
+ * can make a node encrypt an unlimited number of values, more than is safe with random nonces under
  * one key (NIST SP 800-38D §8.3). Each value therefore gets its own key, derived from a random
  * salt.
  */
@@ -38,7 +38,8 @@ export class Seal<Value> {
   }
 
   /**
-   * Decrypts a value. Returns undefined unless `seal` produced this string for the same site ID.
+   * Decrypts a value. Returns undefined if it was tampered with or was encrypted for a different
+   * site ID.
    */
   open(text: string, siteId: string): Value | undefined {
     const bytes = Buffer.from(text, 'base64url')

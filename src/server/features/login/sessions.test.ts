@@ -92,7 +92,7 @@ test.each([
   expect(meets(user, 'email: a@x')).toBe(email === 'a@x')
 })
 
-test('ClaimRequirements: a session keeps the value that satisfies a nested claim or a domain condition', () => {
+test('ClaimRequirements: a session stores the claim value that satisfies a nested-claim or domain condition', () => {
   const idToken = { realm_access: { roles: ['a', 'b'] }, upn: 'Ann@Corp.test' }
   const pairs = ['realm_access/roles: b', 'upn: *@corp.test']
   const user = userOf(idToken, {}, pairs)
@@ -118,7 +118,7 @@ test.each([
   },
 )
 
-test('Sessions: traffic on a connection and other browser requests both extend its idle timeout', () => {
+test("Sessions: a long-lived connection's idle timeout is extended by its own traffic and by other requests in the session", () => {
   const sessions = new Sessions('proxy', CONFIG, ['secret'])
   const session = sessions.find(sent(sessions.write(SESSION, '', 0)), '', 0)
   expect([0, 700, 2_000].map((ms) => sessions.getConnectionExpiryMs(session, ms))).toEqual([

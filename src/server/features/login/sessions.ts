@@ -31,8 +31,8 @@ const RENEWAL_FRACTION = 0.1
 const RENEWAL_INTERVAL_MS = 300_000
 
 /**
- * The cache key is the cookie's last characters. They are part of the auth tag, so they are
- * effectively random, and much cheaper to hash than the whole cookie.
+ * The number of trailing cookie characters used as the cache key. They are part of the auth tag, so
+ * they are effectively random, and much cheaper to hash than the whole cookie.
  */
 const CACHE_KEY_LENGTH = 12
 
@@ -47,8 +47,8 @@ export function sessionId({ issuedAtMs, subject }: Session): string {
 export class Sessions {
   readonly cookie: Cookie
   /**
-   * A cookie that is set from logout until the next login. An in-flight response may restore the
-   * session cookie, but cannot remove this one.
+   * A marker cookie that is set at logout and cleared at the next login. It keeps the user logged
+   * out even if an in-flight response sets the session cookie again.
    */
   readonly signedOut: Cookie
   private readonly config: LoginConfig
@@ -60,7 +60,7 @@ export class Sessions {
   private readonly previousSeal: Seal<Session>
   private readonly sealedWithPreviousSecret = new WeakSet<Session>()
   private readonly cache = new BoundedMap<string, CachedSession>(CACHE_SIZE_MAX)
-  /** The latest renewal of each session that this process has seen, by `sessionId`. */
+  /** The time of each session's latest renewal seen by this process, by session ID. */
   private readonly renewals = new BoundedMap<string, number>(CACHE_SIZE_MAX)
   private readonly loggedOut: { has(session: Session): boolean }
 
@@ -84,7 +84,8 @@ export class Sessions {
   }
 
   /**
-   * Returns the request's session, unless it has expired or logged out. For `prefix`, see `Cookie`.
+   * Returns the request's session, unless it has expired or been logged out. `prefix` is the site's
+   * path prefix, which selects the cookie.
    */
   find(
     headers: Readonly<RawHeaders>,
@@ -117,7 +118,7 @@ export class Sessions {
     return cookie.set(this.seal.seal(renewed, siteId), this.getExpiryMs(renewed) - nowMs)
   }
 
-  /** Like `write`, but returns undefined if the browser's cookie does not need renewing yet. */
+  /** Returns a Set-Cookie value that renews the session, or undefined if renewal is not due yet. */
   renewIfDue(session: Session, siteId: string, nowMs: number, prefix = ''): string | undefined {
     const renewAfterMs = Math.min(this.config.idleTimeoutMs * RENEWAL_FRACTION, RENEWAL_INTERVAL_MS)
     const isRecent =

@@ -7,15 +7,24 @@ import type { ProvidedClaims } from './provider.ts'
 
 /** The caller details stored in a session. */
 export interface User extends Caller {
-  /** All of the user's groups if they fit; otherwise only those that the rules need. */
+  /**
+   * All of the user's groups if they fit in the cookie; otherwise only the groups that the access
+   * rules require.
+   */
   readonly groups: readonly string[]
-  /** For each other claim that the rules refer to, the user's values that satisfy them. */
+  /** The other claims that the access rules refer to, reduced to the values that satisfy a rule. */
   readonly claims: Readonly<Record<string, readonly string[]>>
-  /** The digest of the ClaimRequirements for which the stored claims were selected. */
+  /**
+   * The hash of the claim requirements at login. Used to detect that the access rules have changed
+   * since then.
+   */
   readonly chosenFor: string
 }
 
-/** Keeps the cookie well below the 4096 bytes that browsers must support (RFC 6265 §6.1). */
+/**
+ * The size limit for the groups in a session. Keeps the cookie well below the 4096 bytes that
+ * browsers must support (RFC 6265 §6.1).
+ */
 const GROUPS_BYTES_MAX = 1_024
 
 const ALWAYS_KEPT = new Set(['sub', 'email', 'groups'])
@@ -32,8 +41,8 @@ export class ClaimRequirements {
   constructor(rules: readonly { readonly claims: readonly string[] }[], settings: CallerSettings) {
     const { emailClaim, groupsClaim, trustEmail } = settings
     const ruleClaims = rules.map(({ claims }) => claims)
-    // When these settings are unset, the digest matches that of 0.3.0 nodes, which may serve the
-    // same browser.
+    // If no claim settings are set, hash only the rules. This matches the digest of 0.3.0 nodes,
+    // which may serve the same browser.
     const claimSettings = [emailClaim, groupsClaim, trustEmail]
     const digestInput = claimSettings.some(Boolean) ? [ruleClaims, claimSettings] : ruleClaims
     this.conditions = ruleClaims.flatMap((claims) => parseClaimConditions(claims))
@@ -42,8 +51,8 @@ export class ClaimRequirements {
   }
 
   /**
-   * Whether userinfo is needed: the ID token lacks a claim that a rule or setting refers to, or the
-   * provider omits the whole profile from it (OIDC Core §5.4).
+   * Whether the userinfo endpoint must be queried. True if the ID token lacks a claim that a rule
+   * or setting refers to, or has no profile claims at all (OIDC Core §5.4).
    */
   readonly areMissingIn = (idToken: Claims): boolean => {
     const { nameClaim, emailClaim, groupsClaim } = this.settings
@@ -59,7 +68,8 @@ export class ClaimRequirements {
   toUser({ idToken, userinfo }: ProvidedClaims): User {
     const { conditions, settings } = this
     const caller = callerFromClaims({ ...userinfo, ...idToken }, settings)
-    // Evaluate each source separately, because a source can only verify its own email address.
+    // Read the ID token and userinfo separately, because each `email_verified` claim applies only
+    // to the email address from the same source.
     const [tokenCaller, userinfoCaller] = [
       callerFromClaims(idToken, settings),
       callerFromClaims(userinfo, settings),
@@ -68,7 +78,7 @@ export class ClaimRequirements {
     const claims = new Map<string, string[]>()
     for (const { name, accepts } of conditions) {
       const kept = claims.get(name) ?? []
-      // One matching value is enough to satisfy a rule, however many the user has.
+      // Store only one matching value per condition, since that is enough to satisfy the rule.
       const value = kept.some(accepts) ? undefined : getCallerValues(caller, name).find(accepts)
       claims.set(name, value === undefined ? kept : [...kept, value])
     }
@@ -80,7 +90,7 @@ export class ClaimRequirements {
       subject: idToken.sub,
       name,
       email,
-      // Revocations also match on `name` and `email`, so they need not be repeated here.
+      // Omit aliases that equal `name` or `email`, since revocations already match on those.
       aliases: aliases.filter((alias) => alias !== name && alias !== email),
       groups: [groups, groups.filter(isRequired)].find(fitsInCookie) ?? claims.get('groups') ?? [],
       claims: Object.fromEntries([...claims].filter(([claim]) => !ALWAYS_KEPT.has(claim))),

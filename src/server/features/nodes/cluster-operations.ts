@@ -14,8 +14,8 @@ import {
 } from '../../admin/api/schema.ts'
 
 const status = stringEnum(
-  'Only `active` nodes receive requests. A node that `left` was shut down; an `unreachable` ' +
-    'node may recover.',
+  "The node's status. Only `active` nodes receive requests. `left` means that the node shut " +
+    'down gracefully, and an `unreachable` node may recover.',
   ['active', 'unreachable', 'left'],
 )
 
@@ -25,8 +25,8 @@ const nodeReport = object('NodeReport', "A node's self-reported status.", {
   node_version: text('The Node.js version.'),
   started_at: time('When the process started.'),
   draining: flag(
-    'Whether the node is shutting down or being drained by an operator, so that its tunnels ' +
-      'move to other nodes.',
+    'Whether the node is draining, because of a shutdown or an operator request. Its tunnels ' +
+      'are reconnecting to other nodes.',
   ),
   tunnels: integer('The number of tunnels to this node that accept requests.'),
   requests_in_flight: integer(
@@ -72,9 +72,9 @@ const clusterSummary = object('Cluster', 'Summary statistics for the cluster.', 
     left: integer('Nodes that were shut down.'),
   }),
   agreeing_nodes: integer(
-    'The number of active nodes, including the responding node, that see the same set of ' +
-      'active nodes as it does. If this is less than `nodes.active`, the cluster is ' +
-      'partitioned or a node is joining or leaving.',
+    'The number of active nodes whose view of the active nodes matches the responding ' +
+      "node's, including the responding node. If this is less than `nodes.active`, the cluster " +
+      'is partitioned or a node is joining or leaving.',
   ),
   endpoints: integer('The number of distinct endpoints that have a tunnel.'),
   tunnels: integer('The total number of tunnels to active nodes.'),

@@ -143,7 +143,10 @@ function sum<Item>(items: Iterable<Item>, getValue: (item: Item) => number): num
   return total
 }
 
-/** Event loop utilization is measured over the last complete window plus the time since. */
+/**
+ * The sampling window for event loop utilization. A reading covers the last complete window and the
+ * current one.
+ */
 const LOAD_WINDOW_MS = 5_000
 
 /** Reports the process's build, start time, event loop utilization and memory use. */

@@ -10,16 +10,17 @@ import { MemberWatch } from './member-watch.ts'
 
 const member = object('Member', 'A voting member: a node that counts towards the quorum.', {
   id: text('The node ID.'),
-  present: flag("Whether the member answered the responding node's poll just now."),
+  present: flag('Whether the member is currently reachable from the responding node.'),
 })
 
 const membersDocument = object(
   'Members',
-  'The voting members that reach consensus on operations that must happen only once.',
+  'The voting members, which use consensus to make operations such as enrollment take effect ' +
+    'only once.',
   {
     decided_by: stringEnum(
-      'What arbitrates these operations. With `state_url` it is the database, and there are no ' +
-        'members.',
+      'Whether these operations are serialized by consensus among the nodes or by the ' +
+        'database. With `state_url` it is the database, and there are no voting members.',
       ['nodes', 'database'],
     ),
     has_majority: flag(
@@ -63,11 +64,12 @@ const forgetMembers = operation({
   path: '/members/forget',
   scope: 'write',
   summary:
-    'Removes unresponsive members from the voter set. Use it when they are permanently gone.',
+    'Removes unresponsive members from the voter set. Use this only for nodes that are ' +
+      'permanently gone.',
   description:
-    'This also works without a quorum. If the removed nodes are still running elsewhere, ' +
-    'both sides can then enroll agents and may assign the same name twice. A removed node ' +
-    'becomes a member again when it returns.',
+    'This works even without a quorum. If the removed nodes are only partitioned, it causes ' +
+      'a split brain: both sides can enroll agents and may assign the same name twice. A ' +
+      'removed node becomes a member again when it reconnects.',
   response: object('ForgottenMembers', 'The new voter set, made up of the nodes that responded.', {
     forgotten: list('The members that were removed.', text('A node ID.')),
     members: list('The current members.', text('A node ID.')),

@@ -19,8 +19,8 @@ const TICK_MS = 250
  */
 const RETRY_MS = 2_000
 /**
- * How long quorum must be lost before a problem is raised. This exceeds the startup spread of nodes
- * that are started together.
+ * How long quorum must be lost before a problem is raised. This allows for nodes that are started
+ * together but become ready at different times.
  */
 const PROBLEM_AFTER_MS = 20_000
 /** The timeout and the number of attempts for a stopping node to leave the voter set. */
@@ -41,9 +41,9 @@ interface MemberWatchOptions {
   readonly consensus: Consensus
   readonly calls: Calls
   readonly order: NodeOrder
-  /** Undefined if there is no `state_dir`. */
+  /** The file that persists the voter state. Undefined if there is no `state_dir`. */
   readonly file: VoterFile | undefined
-  /** See `Vote.isInDoubt`. */
+  /** Whether the cluster may contain nodes that this node has not discovered. */
   readonly isInDoubt: () => boolean
   readonly timers: Timers
   readonly logger: Logger
@@ -60,7 +60,7 @@ export class MemberWatch {
   private readonly options: MemberWatchOptions
   private cancelTimer: (() => void) | undefined
   private isChecking = false
-  /** The reachable voters at the last check, and when it ran. */
+  /** The reachable voters at the last quorum check, and the time of that check. */
   private lastCheck = { voters: '', atMs: 0 }
   private minoritySinceMs: number | undefined
 
@@ -79,15 +79,17 @@ export class MemberWatch {
   }
 
   /**
-   * Starts monitoring. Resolves once this node is a voter, or has found that it cannot become one
-   * yet.
+   * Starts monitoring the voter set. Resolves after the first attempt to join it, whether or not
+   * that attempt succeeded.
    */
   async restore(): Promise<void> {
     this.cancelTimer = this.options.timers.every(TICK_MS, () => this.tick())
     await this.check()
   }
 
-  /** Leaves the voter set. Resolves once this node has been removed or has given up. */
+  /**
+   * Removes this node from the voter set. Resolves on success, after the last retry, or on timeout.
+   */
   async leave(): Promise<void> {
     const { consensus, timers } = this.options
     consensus.isStopping = true
@@ -101,8 +103,8 @@ export class MemberWatch {
   }
 
   /**
-   * Reports lost quorum, except on a node without a `state_dir` (which cannot enroll agents anyway)
-   * or while an older release might be the coordinator.
+   * Returns a problem if quorum is lost. It is suppressed on a node without a `state_dir`, which
+   * cannot enroll agents anyway, and while the coordinator might be running an older release.
    */
   faults(): readonly Fault[] {
     const { consensus, timers, file } = this.options
@@ -113,8 +115,8 @@ export class MemberWatch {
       return []
     const text = `${describeNoQuorum(lastPoll)}, so it cannot enroll, approve or clear agents`
     const remedy =
-      'restore the absent nodes or the network path to them; if they are permanently gone, ' +
-      'run "piko admin forget-members"'
+      'bring the unreachable nodes back online or restore network connectivity; if they are ' +
+        'permanently gone, run "piko admin forget-members"'
     return [{ code: 'minority', text, remedy }]
   }
 
@@ -134,8 +136,8 @@ export class MemberWatch {
   }
 
   /**
-   * Also retries a poll with missing responses, because the end of the shutdown grace period aborts
-   * in-flight RPCs.
+   * Polls until this node is out of the voter set. A poll with missing responses is retried,
+   * because in-flight RPCs are aborted when the shutdown grace period ends.
    */
   private async leaveVoterSet(): Promise<void> {
     for (let attempt = 0; attempt < LEAVE_ATTEMPTS; attempt++) {
@@ -145,7 +147,10 @@ export class MemberWatch {
     }
   }
 
-  /** Polls the voters and has the voter set reconciled if needed. Never rejects. */
+  /**
+   * Polls the voters and, if the voter set is out of date, asks the coordinator to reconcile it.
+   * Never rejects.
+   */
   private async check(): Promise<PollResult> {
     const { nodeId, consensus, calls, order, timers, logger } = this.options
     const voters = consensus.voters().join()
@@ -159,7 +164,7 @@ export class MemberWatch {
           ? consensus.reconcile()
           : calls.call(leader, RECONCILE_CALL, null, RECONCILE_TIMEOUT_MS)
       await reconciliation.catch((error: unknown) => {
-        logger.debug('members not reviewed', { 'node-id': leader, reason: describeError(error) })
+        logger.debug('failed to reconcile the voter set', { 'node-id': leader, reason: describeError(error) })
       })
       poll = await consensus.poll()
     }

@@ -9,8 +9,8 @@ import { flag, integer, object, text, type InferValue } from '../../admin/api/sc
 const drain = object('Drain', 'The drain status of a node.', {
   id: text('The node ID.'),
   draining: flag(
-    'Whether the node is draining: it reports not ready, accepts no new tunnels, and moves ' +
-      'its tunnels to other nodes.',
+    'Whether the node is draining. A draining node fails its readiness check, accepts no new ' +
+      'tunnels, and asks its existing tunnels to reconnect to other nodes.',
   ),
   tunnels: integer('The number of tunnels still connected to the node.'),
 })
@@ -18,7 +18,8 @@ const drain = object('Drain', 'The drain status of a node.', {
 const rebalance = object('Rebalance', 'The result of moving tunnels to less loaded nodes.', {
   id: text('The node ID.'),
   moving: integer(
-    'The number of tunnels asked to reconnect, which is the excess over the cluster average.',
+    "The number of tunnels asked to reconnect to other nodes, equal to this node's excess " +
+      'over the cluster average.',
   ),
 })
 
@@ -39,7 +40,7 @@ const SHED_TO_AVERAGE = { threshold: Number.EPSILON, shedRate: 1, minConns: 0 }
 /**
  * Drains, undrains and rebalances a running node. Clients are served throughout:
  *
- *     serving ──drain──▶ draining   not ready, no new tunnels, existing tunnels move away
+ *     serving ──drain──▶ draining   not ready, no new tunnels, existing tunnels reconnect elsewhere
  *        ▲                  │
  *        └──────undo────────┘
  *
@@ -54,7 +55,7 @@ class NodeActions {
   ]
   private readonly node: NodeServices
   private readonly primary: PrimaryServices
-  /** Set while the node is draining. */
+  /** Cancels the drain. Set only while the node is draining. */
   private undoDrain: (() => void) | undefined
   private isStopping = false
 
@@ -84,14 +85,14 @@ class NodeActions {
     if (getStayingPeers(table).length === 0) throw new Error('no other node can take its tunnels')
     if (this.undoDrain !== undefined) return this.getDrainStatus()
     const logFields = { tunnels: this.primary.tunnels.stayingCount }
-    logger.child('upstream').info('draining on request of an operator', logFields)
+    logger.child('upstream').info("draining at an operator's request", logFields)
     this.undoDrain = this.primary.drain()
     return this.getDrainStatus()
   }
 
   private undo(): DrainDocument {
     if (this.undoDrain === undefined) return this.getDrainStatus()
-    this.node.logger.child('upstream').info('serving again on request of an operator')
+    this.node.logger.child('upstream').info("drain cancelled at an operator's request")
     this.undoDrain()
     this.undoDrain = undefined
     return this.getDrainStatus()
@@ -121,9 +122,9 @@ const drainNode = operation({
   scope: 'write',
   summary: 'Drains a node before maintenance.',
   description:
-    'The node keeps serving clients but reports that it is not ready, so load balancers ' +
-    'choose other nodes, and its tunnels move to other nodes. No requests fail. The drain ' +
-    'lasts until it is undone or the node restarts.',
+    'The node keeps serving clients but fails its readiness check, so load balancers choose ' +
+      'other nodes. Its tunnels reconnect to other nodes without failing any requests. The ' +
+      'drain lasts until it is cancelled or the node restarts.',
   params,
   response: drain,
   respond: async (actions: NodeActions, { params: { id } }) => actions.forward(id, DRAIN_CALL),
@@ -145,7 +146,8 @@ const rebalanceNode = operation({
   method: 'POST',
   path: '/nodes/{id}/rebalance',
   scope: 'write',
-  summary: "Moves a node's tunnels in excess of the cluster average to other nodes.",
+  summary: 'Rebalances a node by asking its tunnels above the cluster average to reconnect to other ' +
+    'nodes.',
   params,
   response: rebalance,
   respond: async (actions: NodeActions, { params: { id } }) => actions.forward(id, REBALANCE_CALL),

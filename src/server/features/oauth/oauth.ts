@@ -43,7 +43,10 @@ class OAuthMethod implements AccessMethod {
   private readonly node: NodeServices
   private readonly issuer: string
   private readonly tls: ClientTlsFiles
-  /** Created when a rule first allows `oauth`. From then on, the provider's JWKS is kept loaded. */
+  /**
+   * The token verifier, created when an access rule first allows `oauth`. From then on, it keeps
+   * the provider's JWKS loaded.
+   */
   private verifier: ProviderVerifier | undefined
 
   constructor(node: NodeServices) {
@@ -78,20 +81,22 @@ class OAuthMethod implements AccessMethod {
   }
 
   challenge(accessRequest: AccessRequest, rule: AccessRule): LocalReply {
-    // Answer CORS preflights, or a web page would never see the 401. This is safe as long as every
-    // caller needs a token.
+    // Answer CORS preflights, or a web page would never see the 401. This is safe only if the rule
+    // allows nothing but token-based methods.
     const needsToken = rule.allow.every((method) => method === 'oauth' || method === 'token')
     if (needsToken && isPreflight(accessRequest.request)) return PREFLIGHT_REPLY
     const hasNoValidAudience =
       this.getOrigin(accessRequest) === undefined && rule.audiences.length === 0
     const refusal = hasNoValidAudience ? requestError(401, NO_ORIGIN) : NO_TOKEN
-    // RFC 6750 §3.1: any token that gets here is revoked or from another issuer.
+    // If the request has a token at this point, it is revoked or from another issuer, so report
+    // `invalid_token` (RFC 6750 §3.1).
     const error = getBearerToken(accessRequest.request) === undefined ? undefined : 'invalid_token'
     return this.getResource(accessRequest, rule).challenge(refusal, error)
   }
 
   /**
-   * RFC 6750 §3 requires a challenge. It carries no error code, or clients would request more
+   * Returns the 403 for a caller that lacks the required claims. RFC 6750 §3 requires a
+   * WWW-Authenticate header. It has no error code, because that would make clients request more
    * scopes.
    */
   denial(accessRequest: AccessRequest, _caller: Caller, rule: AccessRule): LocalReply {
@@ -206,11 +211,12 @@ export const oauth = defineFeature({
 })
 
 /**
- * An access token from the provider. As a Grant it permits nothing, since the access rules decide.
+ * An OAuth access token. Its Grant properties permit nothing; access is decided by the access
+ * rules.
  */
 interface AccessToken extends Grant {
   readonly caller: Caller
-  /** Normalized with `normalizeAudience`. */
+  /** The token's `aud` values, normalized with `normalizeAudience`. */
   readonly audiences: readonly string[]
   readonly scopes: readonly string[]
 }
@@ -231,10 +237,10 @@ function readAccessToken(
     failed: { claim, found, expected, subject },
   })
   if (!isAccessToken(claims, header)) {
-    return denied('typ', header['typ'], 'an access token: at+jwt, or a JWT with scope or scp')
+    return denied('typ', header['typ'], 'an access token (typ at+jwt, or a JWT with a scope or scp claim)')
   }
   // RFC 9449 §7.2: a sender-constrained token must not be accepted as a bearer token.
-  if ('cnf' in claims) return denied('cnf', claims['cnf'], 'a token that is bound to no key')
+  if ('cnf' in claims) return denied('cnf', claims['cnf'], 'a bearer token that is not sender-constrained')
   if (subject === undefined || subject === '') return denied('sub', claims['sub'], 'a name')
   return {
     ...names,

@@ -8,12 +8,15 @@ import type { AccessRule } from '../../access/rules/settings.ts'
 const SESSION_PARAMETER = /^session_?id$/i
 
 /**
- * The paths at which servers accept messages for the stream `/a/sse`: `/a/messages`,
- * `/a/sse/message`.
+ * Matches the paths at which MCP servers accept messages. For the SSE stream `/a/sse`, these
+ * include `/a/messages` and `/a/sse/message`.
  */
 const MESSAGE_PATH = /(?:\/sse)?\/messages?\/?$/
 
-/** Lets browser clients on any origin read these replies. They contain nothing private. */
+/**
+ * A CORS header that lets any origin read the OAuth metadata and error responses. They contain
+ * nothing private.
+ */
 const ANY_ORIGIN = { 'Access-Control-Allow-Origin': '*' }
 
 /**
@@ -37,12 +40,12 @@ export const PREFLIGHT_REPLY = localReply(204, {
  *     POST /messages?sessionId=…    the same token
  */
 export class ProtectedResource {
-  /** Undefined if the request's host is not configured for this endpoint. */
+  /** The resource's origin. Undefined if the request's host is not configured for this endpoint. */
   private readonly origin: string | undefined
   private readonly method: string
-  /** '' for the root. Like `query`, it is escaped so that it is safe inside a quoted string. */
+  /** The request path, or '' for the root. Escaped for use inside a quoted header parameter. */
   private readonly path: string
-  /** Either '' or a string that starts with `?`. */
+  /** The escaped query string including the `?`, or '' if there is none. */
   private readonly query: string
   private readonly rule: AccessRule
   /** The path prefix that the rule covers, as seen by clients. */
@@ -66,8 +69,8 @@ export class ProtectedResource {
   }
 
   /**
-   * Whether a token with these normalized audiences is valid for this resource. `findRule` returns
-   * the first rule for another target, provided that it routes to the same endpoint.
+   * Whether a token with these normalized audiences is valid for this resource. `findRule` looks up
+   * the access rule for another URL of the same endpoint.
    */
   accepts(
     tokenAudiences: readonly string[],
@@ -123,10 +126,11 @@ export class ProtectedResource {
   }
 
   /**
-   * Adds the WWW-Authenticate challenge of RFC 6750 §3 and RFC 9728 §5.1 to a refusal. For an MCP
-   * message, the challenge omits the metadata URL, because that metadata would have to describe the
-   * message's URL (RFC 9728 §3.3). The MCP client then fetches its stream's metadata instead, and
-   * renews the token that it already had.
+   * Adds a WWW-Authenticate challenge to an error response (RFC 6750 §3, RFC 9728 §5.1).
+   *
+   * For an MCP message POST, the challenge omits the metadata URL, because that metadata would have
+   * to describe the message URL (RFC 9728 §3.3). The MCP client then fetches the metadata of its
+   * SSE stream instead, and renews its existing token.
    */
   challenge(refusal: LocalReply, error?: 'invalid_token' | 'insufficient_scope'): LocalReply {
     const { origin, path, query, rule } = this
@@ -152,8 +156,8 @@ export class ProtectedResource {
   }
 
   /**
-   * Whether this message's query is compatible with the stream's. Servers either drop the stream's
-   * query from the message URL or repeat it there.
+   * Whether the query string of this MCP message matches that of its SSE stream URL. MCP servers
+   * either drop the stream's query from the message URL or repeat it there.
    */
   private matchesStreamQuery(stream: string): boolean {
     const granted = new URLSearchParams(getQueryString(stream))
@@ -169,8 +173,8 @@ export function withCorsHeaders(reply: LocalReply): LocalReply {
 }
 
 /**
- * For a metadata request target, returns the target of the resource that it describes. Returns
- * undefined for any other target.
+ * Given the URL of a protected resource metadata request, returns the path and query of the
+ * resource that it describes. Returns undefined for any other URL.
  */
 export function parseMetadataTarget(target: string): string | undefined {
   if (!target.startsWith(RESOURCE_METADATA)) return undefined

@@ -19,19 +19,19 @@ parentPort.on('message', ([password, hash]) =>
 export const QUEUE_MAX = 64
 
 /**
- * `busy`: the queue is full or the thread failed. `limited`: the client has exhausted its
- * GuessBudget.
+ * The result of a password check. `busy` means that the queue is full or the thread failed.
+ * `limited` means that the client is rate-limited after too many wrong passwords.
  */
 export type Comparison = 'same' | 'different' | 'busy' | 'limited'
 
 export interface PasswordCheck {
-  /** The client's network, from `clientNetwork`. */
+  /** The client's IP prefix, which identifies it for rate limiting. */
   readonly client: string
   readonly password: string
   readonly hash: string
   /**
-   * Called when the request is dequeued. Returns true if the password is already known to be
-   * correct, so that hashing can be skipped.
+   * Called when the check is dequeued. Returns true if the password has been verified in the
+   * meantime, so that hashing can be skipped.
    */
   readonly isKnown: () => boolean
 }

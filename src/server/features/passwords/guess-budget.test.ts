@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { CLIENTS_MAX, GuessBudget, BURST_MS } from './guess-budget.ts'
 
 test.each([5, 100, 400])(
-  'GuessBudget: wrong guesses that take %i ms each are limited to a tenth of the time',
+  'GuessBudget: wrong passwords that take %i ms each to hash may use at most 10% of the time',
   (checkMs) => {
     const budget = new GuessBudget()
     let checkedMs = 0
@@ -17,7 +17,7 @@ test.each([5, 100, 400])(
   },
 )
 
-test('GuessBudget: a user may mistype twice, no matter how slow the hash is', () => {
+test('GuessBudget: always allows two wrong passwords, however slow the hash is', () => {
   const budget = new GuessBudget()
   const spent = [1, 2, 3].map(() => {
     budget.charge('a', 20_000, 0)
@@ -26,7 +26,7 @@ test('GuessBudget: a user may mistype twice, no matter how slow the hash is', ()
   expect(spent).toEqual([false, false, true])
 })
 
-test('GuessBudget: when full, evicts the client that guessed least recently', () => {
+test('GuessBudget: at capacity, evicts the client whose last password attempt is oldest', () => {
   const budget = new GuessBudget()
   for (let i = 0; i < 3; i++) budget.charge('first', BURST_MS, 0)
   for (let i = 1; i < CLIENTS_MAX; i++) budget.charge(`c${i}`, 1, 0)

@@ -1,13 +1,19 @@
 import { bucketDebtMs, chargeBucket } from '../../../std/token-bucket.ts'
 
 /**
- * The burst size: how much hashing time one client's wrong passwords may use before it is
- * throttled.
+ * The token bucket's burst size: the bcrypt time that one client's wrong passwords may consume
+ * before the client is throttled.
  */
 export const BURST_MS = 1_000
-/** After the burst, a client must pause ten times as long as each password check took. */
+/**
+ * Once the burst is used up, a client must wait this many times as long as each failed password
+ * check took.
+ */
 const PAUSE_FACTOR = 10
-/** Caps the cost of one check, so that a user may mistype twice however slow the hash is. */
+/**
+ * The maximum cost of one failed check, so that a user can mistype a password twice even with a
+ * slow hash.
+ */
 const CHARGE_MAX_MS = BURST_MS / 2
 
 export const CLIENTS_MAX = 10_000
@@ -17,7 +23,7 @@ export const CLIENTS_MAX = 10_000
  * that it took on the shared bcrypt thread.
  */
 export class GuessBudget {
-  /** Keyed by client, least recently charged first. */
+  /** The token buckets by client, least recently used first. */
   private readonly buckets = new Map<string, number>()
 
   isExhausted(client: string, nowMs: number): boolean {

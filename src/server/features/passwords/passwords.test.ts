@@ -28,9 +28,9 @@ test('hashes a password once, even if many requests present it concurrently', as
 test.each([
   ['an address', () => '203.0.113.9'],
   ['an IPv6 network', (i) => `2001:db8::${i.toString(16)}`],
-  ['a client whose proxy names its ports', (i) => `203.0.113.10:${1_024 + i}`],
+  ['a client whose proxy reports its ports', (i) => `203.0.113.10:${1_024 + i}`],
 ])(
-  '%s that guesses passwords fills the queue but does not lock out other clients',
+  'password guessing by %s fills the hashing queue but does not lock out other clients',
   async (_name, addressOf) => {
     const users = new UserList(hashes, thread)
     const guess = async (_: unknown, i: number) => users.check('bob', `guess ${i}`, addressOf(i))
@@ -55,13 +55,13 @@ async function remembering() {
   return { own, users, limit, guess }
 }
 
-test('a rate-limited client cannot distinguish a cached password from a wrong one', async () => {
+test('a rate-limited client cannot distinguish a correct cached password from a wrong password', async () => {
   const { users, limit } = await remembering()
   limit('stranger')
   expect(await users.check('bob', 'secret', 'stranger')).toBe('limited')
 })
 
-test('a client that hits a full queue cannot distinguish a cached password from a wrong one', async () => {
+test('a client rejected by a full hashing queue cannot distinguish a correct cached password from a wrong password', async () => {
   const { users, guess } = await remembering()
   const guesses = guess('bob', 'stranger', QUEUE_MAX + 1)
   expect(await users.check('bob', 'secret', 'stranger')).toBe('busy')
@@ -69,7 +69,7 @@ test('a client that hits a full queue cannot distinguish a cached password from 
 })
 
 test.each(['stranger', 'nat'])(
-  'guesses from %s cannot detect a queued check of the correct password',
+  'password guesses from %s cannot reveal that a check of the correct password is queued',
   async (from) => {
     const { users, limit, guess } = await remembering()
     const login = users.check('ann', 'pass:wört', 'nat')
@@ -80,7 +80,7 @@ test.each(['stranger', 'nat'])(
   },
 )
 
-test("a user stays authenticated at a rate-limited address until that address guesses the user's password", async () => {
+test('a logged-in user stays authenticated at a rate-limited IP until that IP sends too many wrong passwords for the user', async () => {
   const { users, limit, guess } = await remembering()
   await users.check('bob', 'secret', 'home')
   limit('nat')
@@ -94,7 +94,7 @@ test("a user stays authenticated at a rate-limited address until that address gu
   expect(users.check('bob', 'secret', 'home')).toBe('same')
 })
 
-test('additional clients of a user need no hashing, and the oldest client is eventually evicted', async () => {
+test("a user's cached password is accepted from additional clients without hashing, and the oldest client is eventually evicted", async () => {
   const { own, users } = await remembering()
   const posted = vi.spyOn(own.thread, 'postMessage')
   for (let i = 1; i < USER_CLIENTS_MAX; i++) await users.check('bob', 'secret', `c${i}`)

@@ -22,7 +22,7 @@ import { BcryptThread, type Comparison } from './bcrypt-thread.ts'
  */
 const CHALLENGE = { 'WWW-Authenticate': 'Basic realm="piko", charset="UTF-8"' } as const
 
-/** Counts towards a ban, like an invalid token. */
+/** The response to a wrong password. Like an invalid token, it counts towards an IP ban. */
 const WRONG_PASSWORD = {
   ...DENIALS['invalid-token'],
   error: 'wrong user or password',
@@ -30,8 +30,8 @@ const WRONG_PASSWORD = {
 }
 const BUSY = { ...DENIALS.busy, error: 'too many passwords to verify' } as const
 /**
- * Also counts towards a ban. These rejections are immediate, so a flood of them could saturate the
- * event loop.
+ * The response to a rate-limited client. It counts towards an IP ban, because these rejections are
+ * immediate and a flood of them could saturate the event loop.
  */
 const LIMITED = {
   ...DENIALS['invalid-token'],
@@ -43,8 +43,8 @@ const REFUSALS = { different: WRONG_PASSWORD, busy: BUSY, limited: LIMITED } as 
 const NO_USERS = { ...DENIALS.unavailable, error: 'the users file cannot be read' } as const
 
 /**
- * Basic credentials, with a length limit. bcrypt uses 72 bytes of a password, and htpasswd allows
- * 255 each for the password and the name.
+ * Matches Basic credentials of a limited length. bcrypt uses only 72 bytes of a password, and
+ * htpasswd allows 255 bytes each for the user name and the password.
  */
 const BASIC = /^basic +([a-z0-9+/]{1,1024}={0,2})$/i
 
@@ -63,7 +63,7 @@ class Passwords implements AccessMethod {
   constructor(rules: AccessRules, logger: Logger) {
     this.logger = logger
     this.thread = new BcryptThread((error) =>
-      logger.error('the thread that checks passwords failed', { reason: describeError(error) }),
+      logger.error('the bcrypt worker thread failed', { reason: describeError(error) }),
     )
     const reloadFiles = (): void => this.read(rules.all.flatMap(({ usersFile }) => usersFile || []))
     rules.watch(reloadFiles)
@@ -116,37 +116,40 @@ export const passwords = defineFeature({
 
 /** The maximum number of authenticated clients cached per user. */
 export const USER_CLIENTS_MAX = 1_000
-/** How many distinct wrong passwords a cached client may send for a user before it is evicted. */
+/**
+ * How many distinct wrong passwords a client may send for a user before it is evicted from the
+ * password cache.
+ */
 export const MISSES_MAX = 3
 
 /** A user's most recently accepted password. */
 interface AcceptedPassword {
   readonly key: string
   /**
-   * The clients that have presented this password, oldest first, each with the digests of the wrong
-   * passwords that it has sent since.
+   * The clients that have authenticated with this password, oldest first. Each maps to the digests
+   * of the wrong passwords that it has sent since.
    */
   readonly clients: Map<string, string[]>
 }
 
 /**
- * The users in one version of a users file. After a successful bcrypt check, a client's later
- * requests only cost a fast digest.
+ * The users in one version of a users file. Successful bcrypt checks are cached, so a client's
+ * later requests only cost a SHA-256 digest.
  *
- * The digest would be a cheap password oracle, so the fast path is only open to a client that has
- * already presented the user's password, and only until it starts guessing. All other clients queue
- * for the bcrypt thread, which performs no comparison for a client that it rejects.
+ * The cache would allow fast password guessing. It therefore applies only to a client that has
+ * already sent the correct password, and only until that client sends several wrong ones. All other
+ * clients queue for the rate-limited bcrypt thread.
  */
 export class UserList {
   private readonly hashes: ReadonlyMap<string, string>
   private readonly thread: Pick<BcryptThread, 'compare'>
   private readonly salt = randomBytes(16).toString('base64')
-  /** Keyed by user name. */
+  /** The cache of verified passwords, keyed by user name. */
   private readonly accepted = new Map<string, AcceptedPassword>()
   /**
-   * In-flight checks by user and client, shared because a page load sends the same password many
-   * times at once. Only the latest check is shared; otherwise guesses could probe for a correct
-   * password that is still queued.
+   * In-flight password checks by user and client. Identical requests share one check, because a
+   * page load sends the same password many times at once. Only the latest check is shared;
+   * otherwise an attacker could test guesses against a correct password that is still queued.
    */
   private readonly checks = new Map<string, { key: string; outcome: Promise<Comparison> }>()
 
@@ -179,7 +182,8 @@ export class UserList {
   }
 
   /**
-   * Whether the client has presented this password before. A different password counts as a miss.
+   * Whether this client has already authenticated with this password. A different password is
+   * recorded as a failed attempt.
    */
   private isCached(user: string, key: string, client: string): boolean {
     const accepted = this.accepted.get(user)

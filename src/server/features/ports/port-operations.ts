@@ -43,7 +43,9 @@ export const COOLDOWN_MS = 3_600_000
 const DURATION_MAX_MS = 366 * DAY_MS
 const NETWORKS_MAX = 100
 
-/** How many port numbers to try if other operators are allocating them concurrently. */
+/**
+ * The maximum number of allocation attempts, in case concurrent requests pick the same port number.
+ */
 const ALLOCATION_ATTEMPTS_MAX = 8
 
 interface PortContext {
@@ -53,7 +55,8 @@ interface PortContext {
 
 const ADDRESS_PROPERTIES = {
   host: text(
-    "The host that clients connect to: the one from `proxy.public_url`, or else this node's.",
+    "The host that clients connect to: the host of `proxy.public_url`, or else this node's " +
+      'address.',
   ),
   port: integer('The port number.'),
   until: optional(time('When the port expires. Omitted if it stays open until it is closed.')),
@@ -68,7 +71,7 @@ const portDocument = object('TcpPort', 'A TCP port that forwards to an endpoint.
     ['file', 'api'],
   ),
   networks: list(
-    'The client IP allowlist. These clients may connect without a token.',
+    'The client IP allowlist. Clients on this list may connect without a token.',
     text('An IP address or a CIDR range.'),
   ),
   public: flag('Whether anyone may connect without a token.'),
@@ -144,8 +147,8 @@ const openPort = operation({
     const cause = diagnosePort(context.node, requested)
     if (cause !== undefined)
       return new ApiError(409, `${JSON.stringify(id)} gets no port: ${cause}`)
-    // Use the earliest plausible time, so that clock skew can neither extend the port's lifetime
-    // nor cut a cooldown short.
+    // Use a lower bound on the cluster's time, so that clock skew can neither extend the port's
+    // lifetime nor shorten a cooldown.
     const nowMs = await records.getTrustedTimeMs()
     const port = { ...requested, untilMs: durationMs && Math.ceil(nowMs + durationMs) }
     const allocation = await allocatePort(context, port, nowMs)
@@ -167,7 +170,7 @@ const closePort = operation({
   path: '/ports/{port}',
   scope: 'write',
   summary: 'Closes a port that was opened from `proxy.tcp_port_range`.',
-  description: 'Its connections are closed within 2 s, and its number is not reused for an hour.',
+  description: "The port's connections are closed within 2 s. The port number is not reused for an hour.",
   params: { port: text('The port number.', { maxLength: 5 }) },
   response: object('TcpPortClosed', 'The port is closed.', WRITE_RESULT_PROPERTIES),
   respond: async ({ node: { records } }: PortContext, { params: { port } }) => {
@@ -181,8 +184,8 @@ const closePort = operation({
 export const PORT_OPERATIONS = [listPorts, openPort, closePort]
 
 /**
- * Returns why no client could use a port, as far as this node currently knows. This is only a
- * diagnostic for operators: AccessControl still decides on each connection.
+ * Returns why no client can use a TCP port, or undefined if this node knows of no reason. This is
+ * only a diagnostic for operators; AccessControl still checks each connection.
  */
 export function diagnosePort(node: NodeServices, port: TcpPort): string | undefined {
   const { tenants, table, accessRules, authentication } = node
@@ -224,8 +227,8 @@ function validatePortRequest(
 }
 
 /**
- * Allocates the port number that has been unused the longest, and writes the record. Even with a
- * wrong clock, a recently used number is then reused only as a last resort.
+ * Allocates the least recently used port number and writes its record. Even with a wrong clock, a
+ * recently used number is reused only as a last resort.
  */
 async function allocatePort(
   { node: { records, proxy }, settings }: PortContext,

@@ -13,9 +13,9 @@ const parseShape = shapeValidator({
 })
 
 /**
- * A port allocated from the range, keyed by port number. The record outlives `untilMs`, and its
- * tombstone is kept for 30 days, so every node knows how long a number has been unused, even after
- * a restart.
+ * A TCP port allocated from `proxy.tcp_port_range`, keyed by port number. The record is kept after
+ * the port expires, and its tombstone for 30 days. Every node can therefore tell how long a port
+ * number has been unused, even after a restart.
  */
 export const PORT = defineRecordKind<TcpPort>({
   name: 'port',

@@ -11,7 +11,8 @@ import { PORT } from './port-record.ts'
 const CHECK_INTERVAL_MS = 500
 
 /**
- * Lets operators open TCP ports from the range through any node. Every node then listens on them.
+ * Lets operators open TCP ports from `proxy.tcp_port_range` through any node. Every node then
+ * listens on those ports.
  */
 export const ports = defineFeature({
   operations: PORT_OPERATIONS,
@@ -20,8 +21,8 @@ export const ports = defineFeature({
     /** The ports that were open at the last check or have been opened since. */
     const openPorts = new Map<string, TcpPort>()
     let timer: NodeJS.Timeout | undefined
-    // A port also closes when it expires or its tenant is deleted. Every node sees that, but only
-    // the oldest emits the event.
+    // Emits `port.closed` for ports that were closed, have expired, or whose tenant was deleted.
+    // Every node detects this, but only the oldest emits the event.
     const reportClosedPorts = (): void => {
       for (const [key, port] of openPorts) {
         if (!hasExpired(port) && records.has(PORT, key)) continue
@@ -37,7 +38,7 @@ export const ports = defineFeature({
       settings: () => (primary?.configuration.effective ?? node.config).proxy,
       recordHandlers: [
         recordHandler(PORT, (key, record) => {
-          // An imported record may have any key.
+          // Validate the key, because an imported record may have a key that is not a port number.
           if (!/^[1-9]\d{0,4}$/.test(key)) return
           proxy.tcpPorts.set(Number(key), record?.value)
           if (primary && record && !hasExpired(record.value)) openPorts.set(key, record.value)
@@ -53,8 +54,8 @@ export const ports = defineFeature({
 })
 
 /**
- * Reports the ports that cannot accept connections. An allocated port that a later access rule has
- * closed is not a problem, since the operator intended that.
+ * Reports the TCP ports that cannot accept connections. A port opened through the API and later
+ * blocked by an access rule is not reported, since the operator intended that.
  */
 function findPortProblems(node: NodeServices): Fault[] {
   return node.proxy.tcpPorts.list().flatMap(({ port, number, isFixed, failure }) => {
@@ -64,7 +65,7 @@ function findPortProblems(node: NodeServices): Fault[] {
     return {
       code: 'port-unavailable',
       subject: String(number),
-      text: `the TCP port ${number} of ${name} does not accept connections: ${cause}`,
+      text: `TCP port ${number} for ${name} is not accepting connections: ${cause}`,
       remedy: isFixed
         ? 'fix the cause, or change proxy.tcp_ports; the node retries every second'
         : `fix the cause, or run "piko admin port close ${number}" and open another port`,

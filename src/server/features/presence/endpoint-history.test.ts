@@ -68,7 +68,7 @@ test('EndpointHistory: a starting node gets the history of its peers', () => {
   ])
 })
 
-test('EndpointHistory: a merge does not override what this node observed itself', () => {
+test("EndpointHistory: merging a peer's history does not override local observations", () => {
   const history = new EndpointHistory(BOUNDS)
   history.update(SHOP, true, 3 * MINUTE)
   const late = { routeKey: SHOP, firstSeenMs: 4 * MINUTE, onlineSinceMs: 4 * MINUTE }

@@ -1,6 +1,6 @@
 import type { RouteKey } from '../../../cluster/route-key.ts'
 
-/** How long offline endpoints are remembered, and the maximum number of them. */
+/** The retention time and the maximum number of offline endpoints in the history. */
 export interface HistoryLimits {
   readonly rememberMs: number
   readonly goneMax: number
@@ -11,7 +11,7 @@ export interface EndpointRecord {
   readonly routeKey: RouteKey
   readonly firstSeenMs: number
   readonly onlineSinceMs: number
-  /** Undefined while the endpoint has an upstream. */
+  /** When the endpoint went offline. Undefined while it is online. */
   readonly goneSinceMs: number | undefined
 }
 
@@ -22,13 +22,13 @@ const RECONNECT_GRACE_MS = 10_000
  * Tracks when each endpoint came online or went offline. The cluster table reports each change, and
  * a starting node merges in the history of its peers.
  *
- *     online   shop   first seen May 2, online since May 9
- *     gone     wiki   first seen May 3, gone since today      forgotten after a day
+ *     online    shop   first seen May 2, online since May 9
+ *     offline   wiki   first seen May 3, offline since today      evicted after a day
  */
 export class EndpointHistory {
   private readonly limits: HistoryLimits
   private readonly online = new Map<RouteKey, EndpointRecord>()
-  /** Ordered by the time of going offline, oldest first. */
+  /** The offline endpoints, in the order in which they went offline. */
   private gone = new Map<RouteKey, EndpointRecord & { readonly goneSinceMs: number }>()
 
   constructor(limits: HistoryLimits) {
@@ -55,9 +55,9 @@ export class EndpointHistory {
   }
 
   /**
-   * Merges a peer's history from before this node started. Each node decides for itself whether an
-   * endpoint is online, so an endpoint that is online at the peer but unknown here counts as having
-   * just gone offline.
+   * Merges a peer's history from before this node started. The local online state takes precedence,
+   * so an endpoint that is online at the peer but unknown here is recorded as having just gone
+   * offline.
    */
   merge(records: Iterable<EndpointRecord>, nowMs: number): void {
     for (const record of records) this.mergeRecord(record, nowMs)

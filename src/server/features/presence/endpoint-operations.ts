@@ -20,9 +20,9 @@ import {
 import { network, tunnel } from './tunnel-operations.ts'
 
 const endpointProperties = {
-  id: text('The endpoint ID, which requests use to address it.'),
+  id: text('The endpoint ID, which clients use to address the endpoint.'),
   tenant_id: text("The endpoint's tenant; empty if it has none."),
-  state: stringEnum('`online` if the endpoint has a tunnel to an active node.', ['online', 'gone']),
+  state: stringEnum('`online` if the endpoint has a tunnel to an active node, and `gone` if it is offline.', ['online', 'gone']),
   tunnels: integer('The number of tunnels across all active nodes.'),
   nodes: list('The active nodes that have a tunnel for the endpoint.', text('')),
   labels: optional(
@@ -33,9 +33,9 @@ const endpointProperties = {
     ),
   ),
   network: optional(network),
-  via: optional(text('For a network service: the endpoint of its network.')),
+  via: optional(text('For a network service: the ID of the network endpoint through which it is reached.')),
   first_seen: time(
-    'When the cluster first saw a tunnel for the endpoint, as far back as it remembers.',
+    "When the endpoint first had a tunnel, within the cluster's retained history.",
   ),
   online_since: time('When the endpoint last came online. Outages shorter than 10 s are ignored.'),
   gone_since: optional(time('When the endpoint lost its last tunnel.')),
@@ -43,7 +43,7 @@ const endpointProperties = {
 
 const endpoint = object(
   'Endpoint',
-  'An endpoint: a name that requests are routed by.',
+  'An endpoint: a name by which requests are routed to upstreams.',
   endpointProperties,
 )
 
@@ -99,7 +99,7 @@ const listEndpoints = operation({
     node: optional(mayBeEmpty(text('Only endpoints with a tunnel to this node.'))),
     state: stringEnum('Only endpoints in this state.', STATES, 'online'),
     sort: stringEnum(
-      '`tunnels`: most tunnels first; `recent`: most recent state change first.',
+      'The sort order. `tunnels`: most tunnels first; `recent`: most recent state change first.',
       SORT_ORDERS,
       'name',
     ),
@@ -124,7 +124,7 @@ const getEndpoint = operation({
   params: { id: text('The endpoint ID.') },
   query: {
     tenant: mayBeEmpty(text("The endpoint's tenant.", { default: '' })),
-    wait: optional(stringEnum('What to wait for.', ['online'])),
+    wait: optional(stringEnum('The endpoint state to wait for.', ['online'])),
     timeout: mayBeEmpty(text('How long to wait, at most 10m.', { default: '30s' })),
   },
   response: endpointDetail,

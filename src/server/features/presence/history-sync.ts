@@ -62,9 +62,10 @@ export class HistorySync {
         Date.now(),
       )
     } catch (error) {
-      // Free the slot, to retry with the next peer that joins or with this one when it returns.
+      // Remove the peer from the synced set, so that the sync is retried with the next peer that
+      // joins or reconnects.
       this.syncedPeers.delete(nodeId)
-      logger.debug('endpoint history not synced', {
+      logger.debug('failed to sync the endpoint history', {
         'node-id': nodeId,
         reason: describeError(error),
       })

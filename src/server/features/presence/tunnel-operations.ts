@@ -16,7 +16,7 @@ import {
 
 const agent = object(
   'Agent',
-  'The information that an agent or SDK program announces about itself.',
+  'The details that an agent, or a program that uses the SDK, announces about itself.',
   {
     name: text('The agent name, which defaults to its host name. Empty if none was announced.'),
     version: text("The agent's version."),
@@ -30,12 +30,13 @@ const agent = object(
 
 export const network = object(
   'Network',
-  'Present if the endpoint is a network, whose agents connect to requested targets.',
+  'Present if the endpoint is a network: its agents forward connections to any allowed ' +
+    'target host.',
   {
     allow: optional(
       list(
-        'The allowlist entries. Only included in endpoint details, and omitted if an agent ' +
-          'withholds them, does not respond, or runs 0.3.0.',
+        'The allowlist of targets. Only included in endpoint details. Omitted if an agent ' +
+          'does not disclose its allowlist, does not respond, or runs 0.3.0.',
         text(''),
       ),
     ),
@@ -65,23 +66,23 @@ export const tunnel = object('Tunnel', 'A connection from a listener to a node.'
   ),
   in_flight: integer('The number of requests and connections in flight.'),
   requests: integer('The total number of requests and connections received.'),
-  declined: integer('How many of those the agent could not pass to its service.'),
+  declined: integer('The number of requests and connections that the agent could not forward to its service.'),
   received_bytes: integer('Bytes received from the agent.'),
   sent_bytes: integer('Bytes sent to the agent.'),
   token_expires_at: optional(
     time(
-      "When the tunnel's token expires. The agent renews it beforehand. Omitted if it never " +
-        'expires.',
+      "When the tunnel's token expires. The agent renews the token before then. Omitted if " +
+        'the token never expires.',
     ),
   ),
   moving: flag(
-    'Whether the tunnel is draining: the agent is replacing it, or has been asked to, while ' +
-      'in-flight requests finish.',
+    'Whether the tunnel is draining: in-flight requests finish while the agent opens a ' +
+      'replacement tunnel.',
   ),
   silent: optional(
     flag(
       'True if the agent is unresponsive: the tunnel gets no new requests, and in-flight ' +
-        'ones are stalled. Omitted otherwise.',
+        'requests are stalled. Omitted otherwise.',
     ),
   ),
 })
@@ -117,7 +118,10 @@ export interface TunnelLookup {
   search(search: TunnelSearch): Promise<TunnelsDocument>
   /** Returns undefined if no node has the tunnel. */
   get(id: string): Promise<TunnelDocument | undefined>
-  /** Asks the listener to open a new tunnel, and closes this one once it is idle. */
+  /**
+   * Drains a tunnel: asks its listener to open a replacement, then closes the old tunnel once it is
+   * idle.
+   */
   disconnect(id: string): Promise<DisconnectedDocument | undefined>
 }
 
@@ -167,9 +171,9 @@ const disconnectTunnel = operation({
   scope: 'write',
   summary: 'Asks an agent to replace a tunnel.',
   description:
-    'The agent first opens a new tunnel, to a different node if there is one. In-flight ' +
-    'requests finish, and none fail. To keep an agent from reconnecting, revoke its token or ' +
-    'block its endpoint.',
+    'The agent first opens a new tunnel, to a different node if possible. In-flight requests ' +
+      'finish normally. To keep an agent from reconnecting, revoke its token or block its ' +
+      'endpoint.',
   params,
   response: disconnected,
   respond: async (view: TunnelLookup, { params: { id } }) =>

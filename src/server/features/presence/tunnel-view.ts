@@ -58,8 +58,8 @@ const DISCONNECT_CALL = defineCall<string, DisconnectedDocument | undefined>({
 const SEPARATOR = '.'
 
 /**
- * Each node applies the cursor itself, so all nodes must use the same sort order, whatever their
- * release.
+ * The sort order for paging tunnels. It must be identical in all releases, because each node
+ * applies the cursor to its own tunnels.
  */
 const SORT_OPTIONS = { compareStrings: compareCodeUnits }
 

@@ -48,7 +48,7 @@ const listProblems = operation({
   description: 'The cluster is healthy only if both lists are empty.',
   response: problemList,
   respond: async ({ table, calls }: Pick<NodeServices, 'table' | 'calls'>) => {
-    // Include unreachable nodes, so that the response lists them as missing.
+    // Include unreachable nodes, so that they appear in `missing_nodes`.
     const nodes = Array.from(table.nodes()).filter(({ status }) => status !== 'left')
     const parts = await Promise.all(nodes.map(async ({ id }) => fetchProblems(calls, id)))
     return {
@@ -79,8 +79,8 @@ export const problems = definePrimaryFeature({
         events.emit({ type: 'problem.raised', subject: nodeId, data: { ...data } })
       }
     }
-    // Report only while serving, since a node that is joining or leaving is expected to lack peers
-    // and stores.
+    // Report problems only while the node is serving. During startup and shutdown, missing peers
+    // and stores are expected.
     let isServing = false
     const stop = SYSTEM_TIMERS.every(TICK_MS, () => isServing && reportChanges())
     return {

@@ -18,7 +18,10 @@ import { type NodeServices, defineFeature } from '../feature.ts'
 import { parseTime } from '../../admin/api/parse-time.ts'
 import { RevokedConnections } from './revoked-connections.ts'
 
-/** Rejects matching tokens that were issued up to `sinceMs`. Keyed by `revocationKey`. */
+/**
+ * A token revocation, keyed by `revocationKey`. It applies to matching tokens issued up to
+ * `sinceMs`.
+ */
 const REVOCATION = defineRecordKind({
   name: 'revocation',
   parse: shapeValidator({ sinceMs: 'integer' }),
@@ -43,7 +46,7 @@ const revocationList = object('Revocations', 'The revoked tokens.', {
 })
 
 const revoked = object('Revoked', 'The tokens are revoked.', {
-  id: text('The revocation ID, which is needed to undo it.'),
+  id: text('The revocation ID, which is needed to undo the revocation.'),
   tunnels: integer('The number of tunnels closed.'),
   tcp_connections: integer('The number of client TCP connections closed.'),
   websockets: integer('The number of client WebSockets and other upgraded connections closed.'),
@@ -70,7 +73,7 @@ const request = object('RevokeRequest', 'The tokens to revoke. Set either `jti` 
     nonEmpty(text("Revoke only this tenant's tokens. Defaults to all tenants.", { maxLength: 64 })),
   ),
   expires_at: optional(
-    time('When the last of the tokens expires. The revocation is deleted at that time.'),
+    time('When the last of the revoked tokens expires. The revocation is deleted at that time.'),
   ),
 })
 
@@ -128,8 +131,8 @@ const revokeTokens = operation({
     const claim = jti === undefined ? 'sub' : 'jti'
     if (tenantId !== '' && tenants.get(tenantId) === undefined) return unknownTenantError(tenantId)
     const id = revocationKey({ claim, value, tenantId })
-    // An expired token is still accepted during the leeway, so the revocation must last that much
-    // longer.
+    // An expired token is still accepted within the clock skew leeway, so extend the revocation by
+    // that leeway.
     const recordExpiresAtMs = expiresAtMs && expiresAtMs + Math.ceil(authentication.leewayMs)
     const written = await records.put(REVOCATION, id, { sinceMs: latestMs }, recordExpiresAtMs)
     events.emit({ type: 'token.revoked', subject: value, tenantId, data: { claim } })

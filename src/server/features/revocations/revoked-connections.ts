@@ -18,8 +18,8 @@ export interface ClosedCounts {
 }
 
 /**
- * RPC that returns what the revocation with this ID has closed on a node. 0.3.0 nodes omit
- * `streams`.
+ * RPC that returns how many connections the revocation with this ID has closed on a node. 0.3.0
+ * nodes omit `streams`.
  */
 const CLOSED_COUNTS_CALL = defineCall<string, Partial<ClosedCounts>>({
   name: 'revocation-ended',
@@ -27,7 +27,10 @@ const CLOSED_COUNTS_CALL = defineCall<string, Partial<ClosedCounts>>({
   merge: sumCounts,
 })
 
-/** Counts are queried right after their revocation, so only the most recent need to be kept. */
+/**
+ * The number of revocations for which closed-connection counts are kept. Counts are queried right
+ * after a revocation, so only recent ones are needed.
+ */
 const COUNTS_MAX = 1_000
 
 const SUB_ONLY_WARNING =
@@ -47,7 +50,10 @@ export class RevokedConnections {
   readonly handler = handler(CLOSED_COUNTS_CALL, (id) => this.counts.get(id) ?? sumCounts([]))
   private readonly node: NodeServices
   private readonly counts = new BoundedMap<string, ClosedCounts>(COUNTS_MAX)
-  /** Tunnels already counted. A tunnel stays listed until its connection has fully closed. */
+  /**
+   * The tunnels that have already been closed and counted. A closed tunnel stays in the tunnel list
+   * until its connection has fully shut down.
+   */
   private readonly closedTunnels = new WeakSet<object>()
 
   private readonly closeRevoked = oncePerMicrotask(() => {
@@ -87,8 +93,8 @@ export class RevokedConnections {
   }
 
   /**
-   * Sums what the revocation has closed on all nodes, except for `unsyncedNodes`, which have not
-   * received it yet.
+   * Sums the connections that a revocation has closed across the cluster. Skips `unsyncedNodes`,
+   * which have not received the revocation yet.
    */
   async countClusterWide(
     id: string,
@@ -119,7 +125,10 @@ export class RevokedConnections {
     return { ended: sumCounts(results), missing }
   }
 
-  /** Counts a connection if its token is revoked, and returns whether it is. */
+  /**
+   * Returns whether a connection's token is revoked and, if so, increments the revocation's
+   * counters.
+   */
   private countIfRevoked(
     { grant, tenantId }: { readonly grant: Revocable | undefined; readonly tenantId: string },
     kind: keyof ClosedCounts,

@@ -49,10 +49,7 @@ import type { ServiceUpstreams } from './service-upstreams.ts'
  */
 const PER_NETWORK_MAX = 1_000
 
-/**
- * How many times to attempt a creation when the compare-and-set conflicts but no service was
- * created.
- */
+/** The maximum number of compare-and-set attempts when creating a service. */
 const CREATE_ATTEMPTS_MAX = 3
 
 export interface ServiceContext {
@@ -131,7 +128,7 @@ const listServices = operation({
   path: '/services',
   scope: 'read',
   summary: 'Lists the network services, sorted by name.',
-  description: 'Agents probe any target whose state they do not know from recent traffic.',
+  description: 'Agents probe each target whose reachability is not known from recent traffic.',
   query: {
     id: optional(nonEmpty(text('Only services with this name.'))),
     via: optional(mayBeEmpty(text('Only services in this network.'))),
@@ -165,9 +162,9 @@ const createService = operation({
   scope: 'write',
   summary: "Exposes a target in an agent's network as an endpoint, on all nodes.",
   description:
-    'The agent does not have to be connected, but must allow the target. A name already used ' +
-    'by a network service or a connected listener is rejected with 409, as are later ' +
-    'listeners for that name.',
+    'The agent does not have to be connected, but its allowlist must permit the target. ' +
+      'Returns 409 if a network service or a connected listener already uses the name. Once ' +
+      'the service exists, listeners for that name are rejected.',
   query: ENDPOINT_PARAMETERS.query,
   body: object('NewService', 'A network service.', {
     id: nonEmpty(ENDPOINT_PARAMETERS.params.id),
@@ -303,8 +300,8 @@ function parseService(settings: ServiceSettings): Service | string {
 }
 
 /**
- * Normalizes PEM certificates. Returns undefined if any block is not a certificate, since a private
- * key would be visible to every API reader.
+ * Normalizes PEM certificates. Returns undefined if any block is not a certificate, so that a
+ * private key pasted by mistake is never exposed through the API.
  */
 function normalizeCertificates(pem: string): string | undefined {
   const blocks = pem.split(/(?=-----BEGIN )/).filter((part) => part.startsWith('-----BEGIN '))

@@ -8,7 +8,7 @@ import { splitRouteKey } from '../../tenants/route-key.ts'
 export interface Service {
   /** The network's endpoint ID, in the service's tenant. Read it with `getNetworkId`. */
   readonly via: string
-  /** `host:port`. */
+  /** The target address, as `host:port`. */
   readonly target: string
   /** `http`, `https` or `tcp`. An unknown value from a newer release is treated as `tcp`. */
   readonly protocol: string
@@ -22,9 +22,9 @@ export interface Service {
 }
 
 /**
- * Appended to `via` for `https` services, because a 0.3.0 node would otherwise send their requests
- * without TLS. No endpoint ID contains a control character, so such a node finds no network and
- * sends nothing.
+ * A suffix appended to `via` for `https` services, to make 0.3.0 nodes fail closed. Those nodes
+ * would otherwise send the requests without TLS. No endpoint ID contains a control character, so
+ * they find no matching network.
  */
 export const HTTPS_MARKER = '\u001e'
 
@@ -45,7 +45,8 @@ export function getHostSetting({ protocol, host }: Service): string {
 }
 
 /**
- * Whether the agent has to parse the HTTP requests, which 0.3.0 agents and nodes do not support.
+ * Whether the service requires the agent to proxy at the HTTP level (for TLS or Host rewriting).
+ * 0.3.0 agents and nodes do not support that.
  */
 export function needsHttp(service: Service): boolean {
   return service.protocol === 'https' || getHostSetting(service) !== 'preserve'

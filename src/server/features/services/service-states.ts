@@ -22,11 +22,11 @@ const PROBE_CALL = defineCall<readonly RouteKey[], readonly ProbeResult[]>({
   merge: (results) => results.flat(),
 })
 
-const TOO_OLD = "the network's agent is too old to support https or Host rewriting: upgrade it"
+const TOO_OLD = 'the network agent is too old to support https or Host rewriting; upgrade the agent'
 
 /**
- * Checks whether services can reach their targets. Agents are queried on demand, so no target is
- * probed unless someone asks.
+ * Checks whether network services can reach their targets. Agents are queried on demand; there is
+ * no background health check.
  *
  *     listServices ─▶ each node with a tunnel for the network ─▶ each of its agents ─▶ target
  */
@@ -56,13 +56,14 @@ export class ServiceStates {
     return (routeKey) => {
       const causes = causesByKey.get(routeKey) ?? []
       const cause = causes.find((text) => text !== '')
-      // An older node cannot probe, so having an upstream there counts as reachable.
+      // Older nodes do not support probes, so a service with an upstream on such a node is assumed
+      // to be reachable.
       const owners = table.getServingNodes(routeKey)
       const isReached =
         causes.includes('') || owners.some(({ features }) => !features.has('services'))
       if (isReached && owners.length > 0) return { state: 'online', cause }
-      const agentState = owners.length > 0 ? 'does not respond' : 'is not connected'
-      return { state: 'offline', cause: cause ?? `the agent of the network ${agentState}` }
+      const agentState = owners.length > 0 ? 'is not responding' : 'is not connected'
+      return { state: 'offline', cause: cause ?? `the network agent ${agentState}` }
     }
   }
 

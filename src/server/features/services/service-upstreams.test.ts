@@ -32,7 +32,7 @@ function world() {
   return { registry, services, set, connect }
 }
 
-test('ServiceUpstreams: a service only uses a network in its own tenant', () => {
+test('ServiceUpstreams: a network service only uses a network in its own tenant', () => {
   const { registry, set, connect } = world()
   const db = toRouteKey('acme', 'db')
   set(db)
@@ -60,7 +60,7 @@ test('ServiceUpstreams: an agent that cannot reach a target is skipped for that 
   expect(picked(SITE)).toEqual(['agent 1', 'agent 2'])
 })
 
-test('ServiceUpstreams: a service keeps an upstream throughout a replacement', () => {
+test('ServiceUpstreams: a network service keeps an upstream while its definition is being replaced', () => {
   const { registry, services, set, connect } = world()
   const tunnel = connect(SITE)
   const counts = []

@@ -29,13 +29,16 @@ export interface ServiceEntry {
   readonly routeKey: RouteKey
   readonly network: RouteKey
   readonly definition: ServiceDefinition
-  /** If true, only agents with the `network-services` feature can serve it. */
+  /**
+   * If true, the service requires HTTP-level proxying, which only agents with the
+   * `network-services` feature support.
+   */
   readonly needsHttp: boolean
   /** The encoded stream headers (protocol/network-header.ts), built on first use. */
   headers?: Readonly<Record<'target' | 'connection' | 'defining' | 'request', Uint8Array>>
   /**
-   * True once the service has been changed or deleted. A connection-based login that is pinned to
-   * one of its upstreams then cannot continue.
+   * True once the service has been changed or deleted. Connection-based authentication (such as
+   * NTLM) that is pinned to one of its upstreams then cannot continue.
    */
   isStale: boolean
   /** Maps each of the network's tunnels to the function that unregisters the service's upstream. */
@@ -43,9 +46,9 @@ export interface ServiceEntry {
 }
 
 /**
- * Registers an upstream for each service on every local tunnel of its network. From then on a
- * service is an ordinary endpoint: gossip, relays, request holding and presence need no knowledge
- * of services.
+ * Registers an upstream for each network service on every local tunnel of its network. A service
+ * then behaves like an ordinary endpoint, so gossip, relays, request queueing and the endpoint list
+ * need no special handling.
  *
  *     registry   site-a    [ tunnel ]
  *                acme-db   [ ServiceUpstream ─ "10.0.0.7:5432" ─▶ tunnel ]
@@ -109,8 +112,9 @@ export class ServiceUpstreams {
   }
 
   /**
-   * Syncs a service's upstreams with its network's tunnels. Only network agents qualify, since an
-   * ordinary listener on that endpoint would pass the stream header on to its service.
+   * Keeps a service's upstreams in sync with its network's tunnels. Only tunnels from network
+   * agents are used, because an ordinary listener would forward the stream header to its service as
+   * data.
    */
   private syncUpstreams(entry: ServiceEntry): void {
     const { registry } = this.node
@@ -120,8 +124,8 @@ export class ServiceUpstreams {
     const tunnels = new Set(registry.getUpstreams(network).filter(canServe))
     for (const tunnel of tunnels) {
       if (upstreams.has(tunnel)) continue
-      // Set a placeholder first: the registry calls its watchers, which re-enter here if services
-      // form a cycle.
+      // Insert a placeholder first to prevent infinite recursion. `registry.add` calls its
+      // watchers, which re-enter this method if services form a cycle.
       upstreams.set(tunnel, () => {})
       upstreams.set(tunnel, registry.add(routeKey, new ServiceUpstream(tunnel, entry, registry)))
     }
@@ -134,8 +138,8 @@ export class ServiceUpstreams {
 }
 
 /**
- * Builds the definition sent to agents. Its key is deterministic, so that requests from all nodes
- * share the agent's keep-alive connections.
+ * Builds the service definition that is sent to agents. The key is deterministic, so requests from
+ * all nodes share the agent's keep-alive connections.
  */
 function toDefinition(routeKey: RouteKey, service: Service): ServiceDefinition {
   const { target, serverName, rootCas, insecureSkipVerify, sinceMs } = service
@@ -168,15 +172,18 @@ function supportsHttp({ agent }: LocalUpstream): boolean {
   return agent.features.has('network-services')
 }
 
-/** 22 base64url characters, or 132 bits. */
+/** The length of a service definition's key: 22 base64url characters, or 132 bits. */
 const KEY_CHARACTERS = 22
 
 /**
- * The agent pools connections to the target, and pins a connection-based login to its client's
- * connection.
+ * The agent features for an HTTP service. The agent pools connections to the target, and pins
+ * connection-based authentication (such as NTLM) to the client's connection.
  */
 const HTTP_FEATURES = new Set<AgentFeature>(['confirms-connections', 'connection-id'])
-/** The agent opens one connection per stream and does not inspect the bytes. */
+/**
+ * The agent features for plain forwarding: the agent opens one connection per stream and does not
+ * inspect the bytes.
+ */
 const PLAIN_FEATURES = new Set<AgentFeature>(['confirms-connections', 'connection-per-stream'])
 const TCP_FEATURES = new Set<AgentFeature>([...PLAIN_FEATURES, 'tcp-only'])
 
@@ -187,15 +194,18 @@ const TCP_FEATURES = new Set<AgentFeature>([...PLAIN_FEATURES, 'tcp-only'])
 class ServiceUpstream implements LocalUpstream {
   readonly confirms = true
   readonly agent: AgentAnnouncement
-  /** Unique per service, so that ejecting an unreachable target does not eject other services. */
+  /**
+   * A listener ID that is unique per service, so that ejecting an unreachable target does not eject
+   * the agent's other services.
+   */
   readonly listenerId: string
   readonly remoteAddress: string
   private readonly tunnel: LocalUpstream
   private readonly entry: ServiceEntry
   private readonly registry: EndpointRegistry
   /**
-   * An in-flight request that carries the definition. The first byte of its response confirms that
-   * the agent has cached it.
+   * An in-flight request that carries the service definition. The first byte of its response
+   * confirms that the agent has cached the definition.
    */
   private pendingDefinition: { readonly stream: Stream; readonly sentMs: number } | undefined
   private definitionExpiresAtMs = 0
@@ -240,7 +250,8 @@ class ServiceUpstream implements LocalUpstream {
   }
 
   declined(): void {
-    // The agent may have evicted the definition, so send it again.
+    // The agent may have evicted the service definition from its cache, so resend it with the next
+    // request.
     this.definitionExpiresAtMs = 0
     if (!this.entry.isStale) this.registry.serviceUnreachable(this)
   }

@@ -11,11 +11,14 @@ import { ServiceUpstreams } from './service-upstreams.ts'
 const NO_HTTP = { status: 421, error: 'the service takes TCP only', kind: 'request' } as const
 const NAME_TAKEN = { status: 409, error: 'a service has the name', kind: 'request' } as const
 
-/** Only ever applies to an open connection that is rechecked, never to a new one. */
+/**
+ * The rejection for an open connection whose service has changed. Never sent for a new connection.
+ */
 const SERVICE_CHANGED = requestError(403, 'the service was deleted, or leads to another target now')
 
 /**
- * Lets operators expose a target in an agent's network as an endpoint. The agent persists nothing.
+ * Lets operators expose a target in an agent's network as an endpoint. The configuration is stored
+ * in the cluster, not on the agent.
  */
 export const services = defineFeature({
   operations: SERVICE_OPERATIONS,
@@ -50,14 +53,15 @@ function createServiceFilter(
 ): RequestFilter {
   const acceptsHttp = getProtocol(service) !== 'tcp'
   return {
-    // A listener with the same name would receive some of the service's connections.
+    // Reject listeners that use the service's name, since they would receive some of its
+    // connections.
     listener: () => NAME_TAKEN,
     request: ({ request }) => {
       const latest = getCurrent()
       if (latest?.target !== service.target || getNetworkId(latest) !== getNetworkId(service))
         return SERVICE_CHANGED
-      // Reject HTTP for TCP services: servers such as Redis would run the request's lines as
-      // commands, and any web page can send a request.
+      // Reject HTTP requests to TCP services, to prevent cross-protocol attacks: any web page can
+      // send a request, and servers such as Redis would run its lines as commands.
       return request.isTcp || acceptsHttp ? undefined : NO_HTTP
     },
   }

@@ -37,14 +37,16 @@ const SHARE = defineRecordKind({
 const OVERRIDE_TTL_MS = 365 * DAY_MS
 
 const weight = integer(
-  'The load-balancing weight, relative to the other listeners. 0 means no requests.',
+  "The load-balancing weight, relative to the endpoint's other listeners. A listener with " +
+    'weight 0 gets no new requests.',
   {
     minimum: 0,
     maximum: WEIGHT_MAX,
   },
 )
 
-const priority = integer('The failover priority. Listeners with a higher number are standbys.', {
+const priority = integer('The failover priority. Lower numbers are preferred; listeners with higher numbers are ' +
+  'standbys.', {
   minimum: 1,
   maximum: PRIORITY_MAX,
 })
@@ -87,8 +89,8 @@ const setListenerShare = operation({
   scope: 'write',
   summary: 'Sets the weight or the priority of a listener.',
   description:
-    "Overrides the agent's own settings until the agent restarts, for at most a year. A " +
-    'listener with weight 0 gets no new requests but keeps its sticky sessions.',
+    "Overrides the agent's configured values until the agent restarts, for at most a year. A " +
+      'listener with weight 0 gets no new requests but keeps its sticky sessions.',
   params,
   body: object('ShareRequest', 'The override. At least one property is required.', {
     weight: optional(weight),
@@ -121,7 +123,7 @@ const clearListenerShare = operation({
   params,
   response: object(
     'ClearedShare',
-    "The listener's own settings apply again.",
+    "The override is removed, and the listener's configured values apply again.",
     WRITE_RESULT_PROPERTIES,
   ),
   respond: async ({ records }: ShareServices, { params: { id } }) => {
@@ -148,7 +150,8 @@ export const shares = defineFeature({
 })
 
 /**
- * Extracts the valid values, ignoring any that are out of range because a newer release wrote them.
+ * Extracts the weight and priority from a record. Ignores out-of-range values, which a newer
+ * release may have written.
  */
 function toListenerShare(value: {
   readonly weight?: unknown

@@ -19,8 +19,8 @@ const { auth: authSection, limits: limitsSection } = tenantSection.fields
 const issuerSection = authSection.fields.issuers.of
 
 /**
- * Excludes `file:` URLs, which the configuration allows, because an API caller must not be able to
- * make a node read local files.
+ * Allows only HTTP(S) URLs. The configuration file also allows `file:` URLs, but an API caller must
+ * not be able to make a node read local files.
  */
 const HTTP_URL = { pattern: '^https?://' }
 
@@ -55,7 +55,7 @@ const auth = object(
   "How the tenant's tokens are verified: with static keys, a JWKS or issuers.",
   {
     ...settingsToSchemas(authSection),
-    // Empty keys are safe to accept, because a tenant with no key at all is rejected.
+    // Accepting empty keys is safe, because validation rejects a tenant that has no key at all.
     hmac_secret_key: optional(mayBeEmpty(text(authSection.fields.hmacSecretKey.options.help))),
     rsa_public_key: optional(mayBeEmpty(text(authSection.fields.rsaPublicKey.options.help))),
     ecdsa_public_key: optional(mayBeEmpty(text(authSection.fields.ecdsaPublicKey.options.help))),
@@ -69,7 +69,8 @@ const settings = { auth, ...settingsToSchemas(tenantSection, ['id']), limits: op
 const tenant = object('Tenant', 'A group of endpoints with its own keys and limits.', {
   id: text('The tenant ID, which listeners and clients send in `x-piko-tenant-id`.'),
   source: stringEnum(
-    'Where the tenant is defined. `file` means the configuration, which takes precedence.',
+    'Where the tenant is defined: in the configuration (`file`), which takes precedence, or ' +
+      'through the API (`api`).',
     ['file', 'api'],
   ),
   since: optional(time('When the tenant was created or last changed through the API.')),
@@ -100,7 +101,7 @@ type WriteOutcome = Promise<TenantWrittenDocument | ApiError>
 export interface TenantStore {
   list(): TenantsDocument
   get(id: string): TenantDocument | undefined
-  /** Fails if the tenant already exists. */
+  /** Creates a tenant. Fails if the tenant already exists. */
   create(id: string, settings: TenantSettings): WriteOutcome
   put(id: string, settings: TenantSettings): WriteOutcome
   delete(id: string): WriteOutcome
@@ -155,9 +156,9 @@ const putTenant = operation({
   scope: 'write',
   summary: 'Creates a tenant, or replaces all of its settings.',
   description:
-    'Changing keys does not close tunnels; revoke their tokens to do that. Tunnels that ' +
-    'claim a host which `hosts` no longer permits are closed. A tenant from the ' +
-    'configuration cannot be changed.',
+    'Changing keys does not close existing tunnels; revoke their tokens to close them. ' +
+      'Tunnels that claim a host that is no longer in `hosts` are closed. A tenant defined in ' +
+      'the configuration cannot be changed.',
   params: {
     id: text('The tenant ID: up to 64 characters from `A-Z a-z 0-9 . _ -`.', {
       pattern: '^[A-Za-z0-9._-]{1,64}$',
@@ -175,8 +176,8 @@ const deleteTenant = operation({
   scope: 'write',
   summary: 'Deletes a tenant that was created through the API, and closes its tunnels.',
   description:
-    "Also deletes the tenant's enrolled agents, join keys and network services. After a 503, " +
-    'repeat the request to delete the rest.',
+    "Also deletes the tenant's enrolled agents, join keys and network services. If the " +
+      'status is 503, retry the request to complete the deletion.',
   params,
   response: writeResult,
   respond: async (store: TenantStore, { params: { id } }) => store.delete(id),

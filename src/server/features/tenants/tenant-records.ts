@@ -25,9 +25,9 @@ import {
 } from './tenant-operations.ts'
 
 /**
- * A tenant created through the API, keyed by ID. `incarnation` is chosen at creation, so that a
- * node which sees only the latest version can tell a recreated tenant from an updated one. 0.2.0
- * nodes do not write it.
+ * A tenant created through the API, keyed by ID. `incarnation` is a random ID assigned at creation,
+ * which lets a node distinguish a deleted and recreated tenant from an updated one. 0.2.0 nodes do
+ * not write it.
  */
 const TENANT = defineRecordKind({
   name: 'tenant',
@@ -48,7 +48,10 @@ class TenantRecords {
     recordHandler(TENANT, (id, record) => this.onRecordChanged(id, record?.value)),
   ]
   private readonly node: NodeServices
-  /** The tenants deleted since the last tunnel check, even if their ID has been reused. */
+  /**
+   * The IDs of deleted tenants whose tunnels still have to be closed, even if the ID has since been
+   * reused.
+   */
   private readonly deleted = new Set<string>()
 
   /**
@@ -64,7 +67,7 @@ class TenantRecords {
     this.deleted.clear()
     for (const tunnel of refused) tunnel.end()
     if (refused.length === 0) return
-    const text = 'ended tunnels of deleted tenants, or with hosts that are no longer permitted'
+    const text = 'closed tunnels whose tenant was deleted or whose hosts are no longer permitted'
     logger.child('upstream').info(text, { tunnels: refused.length })
   })
 
@@ -104,8 +107,8 @@ class TenantRecords {
   async delete(id: string): WriteOutcome {
     const { records, tenants } = this.node
     if (tenants.isFromFile(id)) return configuredTenantError(id)
-    // Delete the tenant first, which revokes all access. If the cleanup fails, a second call
-    // completes it.
+    // Delete the tenant record first, which revokes all access. If deleting its other records
+    // fails, a retry completes the cleanup.
     const deleted = records.get(TENANT, id) && (await records.delete(TENANT, id))
     const cleanup = await records.deleteTenantRecords(id)
     const written = deleted ?? cleanup
@@ -113,8 +116,8 @@ class TenantRecords {
   }
 
   /**
-   * Finds a domain conflict that involves this tenant. Conflicts between other tenants must not
-   * block it.
+   * Returns an error message if another tenant already has one of this tenant's domains. Conflicts
+   * among other tenants are ignored.
    */
   private findDomainConflict(tenant: TenantConfig): string | undefined {
     const taken = getTenantDomains(tenant).find((domain) =>
@@ -144,7 +147,7 @@ class TenantRecords {
     const logFields = { 'tenant-id': id, reason: tenant }
     this.node.logger
       .child('records')
-      .warn('a tenant created on another node is invalid here and is not served', logFields)
+      .warn('a tenant created on another node failed validation on this node and is not served', logFields)
     return undefined
   }
 

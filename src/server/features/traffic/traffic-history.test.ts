@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { STEPS, TrafficHistory } from './traffic-history.ts'
 
-test('TrafficHistory: each step holds the increments counted during it', () => {
+test('TrafficHistory: each time bucket holds the counter increments from its interval', () => {
   const history = new TrafficHistory([100, 3])
   history.sample([160, 3], 7)
   history.sample([160, 3], 8)
@@ -13,7 +13,7 @@ test('TrafficHistory: each step holds the increments counted during it', () => {
   expect(history.since(8)).toEqual([{ step: 9, counts: [10, 2] }])
 })
 
-test('TrafficHistory: the newest step overwrites the oldest', () => {
+test('TrafficHistory: at capacity, the newest time bucket overwrites the oldest', () => {
   const history = new TrafficHistory([0])
   for (let step = 1; step <= STEPS + 2; step++) history.sample([step], step)
   const steps = history.since(0).map(({ step }) => step)

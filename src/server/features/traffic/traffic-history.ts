@@ -1,10 +1,13 @@
-/** The number of time steps retained and the length of each, 15 minutes in total. */
+/**
+ * The number of sampling intervals (steps) that are retained, and the length of each: 15 minutes in
+ * total.
+ */
 export const STEPS = 90
 export const STEP_MS = 10_000
 
-/** The counter increments during one step, in the same order as the totals. */
+/** The increase of each counter during one sampling interval. */
 export interface TrafficStep {
-  /** The step number since the Unix epoch, which is the same on all nodes. */
+  /** The index of the sampling interval since the Unix epoch. It is the same on all nodes. */
   readonly step: number
   readonly counts: readonly number[]
 }

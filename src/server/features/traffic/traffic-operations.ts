@@ -28,7 +28,7 @@ const point = object('TrafficPoint', 'The traffic in one 10-second interval.', {
   p99_ms: optional(number('The 99th percentile latency.')),
   retries: integer('The number of requests retried on another upstream. Not tracked per endpoint.'),
   limited: integer(
-    'The number of times that a limit rejected or closed something. Not tracked per endpoint.',
+    'The number of times that a limit was exceeded. Not tracked per endpoint.',
   ),
 })
 
@@ -36,7 +36,8 @@ const failing = object('FailingEndpoint', 'An endpoint with failed requests.', {
   endpoint_id: text('The endpoint ID.'),
   tenant_id: text("The endpoint's tenant; empty if it has none."),
   requests: integer(
-    "The endpoint's requests in the last minute, counting only the nodes where some failed.",
+    'The number of requests to the endpoint in the last minute, counting only nodes on which ' +
+      'some requests failed.',
   ),
   errors: dictionary('The number of errors, by reason.', integer('')),
   statuses,
@@ -45,7 +46,8 @@ const failing = object('FailingEndpoint', 'An endpoint with failed requests.', {
 const traffic = object('Traffic', 'The traffic of the last 15 minutes, on all nodes.', {
   points: list('One point per 10 seconds, oldest first, with no gaps.', point),
   errors: dictionary(
-    'The errors in these 15 minutes, by the same reasons as in the metrics.',
+    'The number of errors in the last 15 minutes, by reason. The reasons are the same as in ' +
+      'the metrics.',
     integer(''),
   ),
   statuses,

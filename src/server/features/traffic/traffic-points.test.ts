@@ -6,7 +6,7 @@ const latency = [8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2]
 const errors = [1, 0, 0, 0, 0, 0, 0, 3, 0]
 const statuses = [0, 4, 0, 0, 2]
 
-test('buildPoints: a point sums the counts of all nodes for its step', () => {
+test('buildPoints: a data point sums the counts of all nodes for its time interval', () => {
   const one = toStepReport({ step: 200, counts: toColumns({ latency, errors, statuses }, [5, 6]) })
   const two = { ...one, errors: { invented_later: 1 }, statuses: undefined }
   const points = buildPoints([one, two], 201)

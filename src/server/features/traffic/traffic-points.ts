@@ -6,8 +6,8 @@ import { STATUS_CLASSES, type TrafficTotals } from '../../proxy/endpoint-metrics
 import { STEP_MS, STEPS, type TrafficStep } from './traffic-history.ts'
 
 /**
- * One node's counts for one step. Errors are keyed by name, because other releases may have
- * different causes.
+ * One node's traffic counts for one sampling interval. Errors are keyed by name rather than by
+ * index, because the set of causes differs between releases.
  */
 export interface StepReport {
   readonly step: number
@@ -64,7 +64,9 @@ export function toStepReport({ step, counts }: TrafficStep): StepReport {
   }
 }
 
-/** Builds one point per step up to `lastStep`, summing the reports of all nodes. */
+/**
+ * Builds one data point per sampling interval up to `lastStep`, summing the reports of all nodes.
+ */
 export function buildPoints(
   reports: readonly StepReport[],
   lastStep: number,

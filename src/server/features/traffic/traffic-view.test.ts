@@ -63,7 +63,7 @@ function request(
       method: 'GET',
       target: '/',
       host: '',
-      fields: [],
+      headers: [],
     } as unknown as EdgeRequest,
     routeKey: toRouteKey('', endpointId),
     status: typeof end === 'string' ? 502 : end,
@@ -76,7 +76,7 @@ function request(
   })
 }
 
-test('TrafficView: a point appears after its 10-second interval and is kept for 15 minutes', async () => {
+test('TrafficView: a data point appears after its 10-second interval and is kept for 15 minutes', async () => {
   const { view, telemetry, counts } = startNode()
   request(telemetry, 'shop')
   request(telemetry, 'wiki', 'timeout')

@@ -43,18 +43,24 @@ const MINUTES_CALL = defineCall<null, readonly EndpointErrors[]>({
   merge: (results) => sumByEndpoint(results.flat()),
 })
 
-/** The window for failing endpoints (one minute), and the maximum number that are listed. */
+/**
+ * The time window for the failing endpoints list (6 sampling intervals, or one minute), and the
+ * list's maximum length.
+ */
 const FAILING_STEPS = 6
 const FAILING_MAX = 20
 
-/** The maximum number of endpoints with their own history. Each takes 10 KB. */
+/**
+ * The maximum number of endpoints with a per-endpoint traffic history. Each history takes 10 KB.
+ */
 const ENDPOINTS_MAX = 1_000
 
 /**
- * The delay between the end of a step and its sample, since timers may fire a millisecond early.
+ * How long after the end of an interval the counters are sampled. The margin is needed because
+ * timers may fire slightly early.
  */
 const SAMPLE_DELAY_MS = 100
-/** The delay before a finished step is shown, by which time all nodes have sampled it. */
+/** How long after its end an interval appears in the API. By then, all nodes have sampled it. */
 const PUBLISH_DELAY_MS = 1_000
 
 type TrafficViewOptions = Pick<
@@ -146,7 +152,7 @@ export class TrafficView implements TrafficReader {
       if (sampledKeys.size >= ENDPOINTS_MAX) break
       sampledKeys.add(routeKey)
       const columns = toColumns(totals, [])
-      // The counters of an endpoint that first appeared during this step started at zero.
+      // Start from zero for an endpoint that first appeared during this interval.
       const history = this.endpoints.get(routeKey) ?? new TrafficHistory(columns.map(() => 0))
       history.sample(columns, step)
       this.endpoints.set(routeKey, history)
@@ -173,7 +179,7 @@ function toEndpointDocument({ routeKey, requests, errors, statuses = {} }: Endpo
   return { endpoint_id: endpointId, tenant_id: tenantId, requests, errors, statuses }
 }
 
-/** Returns the latest step that ended at least `agoMs` ago. */
+/** Returns the index of the latest sampling interval that ended at least `agoMs` ago. */
 function getLastStep(agoMs: number): number {
   return Math.floor((Date.now() - agoMs) / STEP_MS) - 1
 }

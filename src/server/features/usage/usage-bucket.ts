@@ -10,9 +10,9 @@ import {
 
 export const HOUR_MS = 3_600_000
 
-/** The number of endpoints (the busiest) that keep their own row when a bucket is trimmed. */
+/** When a usage bucket is trimmed, this many of the busiest endpoints keep their own row. */
 export const ENDPOINTS_KEPT = 1_000
-/** A bucket is trimmed when it has this many rows and needs another. */
+/** The maximum number of endpoint rows in a usage bucket. Adding another row trims the bucket. */
 const ENDPOINTS_MAX = 2 * ENDPOINTS_KEPT
 
 /** The serialized form of a bucket: rows by tenant, and by endpoint within each tenant. */
@@ -21,7 +21,10 @@ export interface BucketJson {
   readonly sinceMs: number
   /** The node that recorded the counts. Missing in buckets from 0.2.0. */
   readonly nodeId?: string | undefined
-  /** When this copy was taken, if the process was still counting. Not set in the final copy. */
+  /**
+   * When this snapshot of the bucket was taken. Not set in the final snapshot, which is taken when
+   * counting has finished.
+   */
   readonly openAtMs?: number | undefined
   readonly tenants: readonly (readonly [
     tenantId: string,
@@ -71,8 +74,8 @@ export class UsageBucket {
 
   /**
    * Returns the counters to increment for an endpoint. Update them immediately, since the next call
-   * may trim the row. An endpoint gets a new row only if `isServed`, so that clients cannot fill
-   * the bucket with made-up names.
+   * may trim the row. A new row is created only if the endpoint is served, so clients cannot fill
+   * the bucket with made-up endpoint names.
    */
   getCounters(tenantId: string, endpointId: string | undefined, isServed: boolean): Usage {
     let tenant = this.tenants.get(tenantId)
@@ -91,7 +94,9 @@ export class UsageBucket {
     return usage
   }
 
-  /** Whether there is still room for a row for an endpoint that has a tunnel but no requests. */
+  /**
+   * Whether the bucket has room for rows of idle endpoints, which have a tunnel but no requests.
+   */
   get hasRoom(): boolean {
     return this.endpointCount < ENDPOINTS_KEPT
   }
@@ -123,8 +128,8 @@ export class UsageBucket {
 }
 
 /**
- * Returns the sum of all counts in a bucket, which acts as its version: a newer copy never has a
- * lower weight.
+ * Returns the sum of all counts in a usage bucket. The sum acts as a version number, because counts
+ * only increase.
  */
 export function computeWeight({ tenants }: BucketJson): number {
   let weight = 0

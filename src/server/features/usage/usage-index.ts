@@ -3,7 +3,7 @@ import { defineCall } from '../../rpc/call.ts'
 import { parseHourMs, isNewer, type BucketEntry } from './usage-store.ts'
 
 export interface Period {
-  /** Unix time in ms. A period includes every hour that it overlaps. */
+  /** The start of the period, as Unix time in ms. A period includes every hour that it overlaps. */
   readonly fromMs: number
   readonly toMs: number
 }
@@ -17,17 +17,21 @@ export interface BucketRef {
 /** Lists a node's buckets for a period. 0.2.0 nodes omit all optional properties. */
 export interface UsageIndex {
   readonly nodeId: string
-  /** The buckets. The property keeps this name for compatibility with 0.2.0 nodes. */
+  /**
+   * The node's usage buckets. The name `sheets` is kept for wire compatibility with 0.2.0 nodes.
+   */
   readonly sheets: readonly BucketEntry[]
   /** When the node's oldest bucket started, even if that is outside the period. */
   readonly sinceMs: number
   /** The IDs of the buckets that the node's processes are currently writing to. */
   readonly counting?: readonly string[]
-  /** Buckets that may be lost. They count as lost unless some index lists them in `sheets`. */
+  /**
+   * Usage buckets that may have been lost. A bucket is considered lost only if no node has a copy.
+   */
   readonly lost?: readonly BucketRef[]
   /**
-   * The node's role in replication. `takes`: it serves and fetches copies. `gives`: it is shutting
-   * down and only serves them.
+   * The node's replication role. With `takes`, it both serves and fetches replicas. With `gives`,
+   * it is shutting down and only serves them.
    */
   readonly copies?: 'gives' | 'takes'
 }
@@ -44,7 +48,10 @@ interface NewestCopy {
   readonly holders: [UsageIndex, ...UsageIndex[]]
 }
 
-/** Finds the newest copy of each bucket, by ID. Holders are listed in the order of `indexes`. */
+/**
+ * Finds the newest copy of each usage bucket and the nodes that hold it, keyed by bucket ID. The
+ * nodes are listed in the order of `indexes`.
+ */
 export function findNewestCopies(indexes: readonly UsageIndex[]): Map<string, NewestCopy> {
   const newest = new Map<string, NewestCopy>()
   for (const index of indexes) {
@@ -60,7 +67,9 @@ export function findNewestCopies(indexes: readonly UsageIndex[]): Map<string, Ne
   return newest
 }
 
-/** A node's missing counts, from `sinceMs` until its process exited or the hour ended. */
+/**
+ * A gap in a node's usage data. It lasts from `sinceMs` until the process exited or the hour ended.
+ */
 interface Gap {
   readonly nodeId: string
   readonly sinceMs: number

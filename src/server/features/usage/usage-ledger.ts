@@ -46,8 +46,8 @@ const CURRENT_HOUR_CALL = defineCall<null, readonly SentBucket[]>({
 const TICK_MS = 1_000
 
 /**
- * The maximum number of endpoints (the busiest) in a SUM_CALL response. Tenants are never
- * truncated.
+ * The maximum number of endpoints in a usage sum RPC response; only the busiest are included. The
+ * tenant list is never truncated.
  */
 const SUM_ENDPOINTS_MAX = 5_000
 
@@ -56,8 +56,8 @@ interface SumRequest extends UsageFilter {
 }
 
 /**
- * Connects a process's meter to its node's ledger. `handler` serves the ledger's requests for the
- * current bucket, `send` pushes that bucket, and `end` pushes its final copy.
+ * Connects a process's usage meter to the node's ledger. `handler` serves the ledger's RPCs for the
+ * current bucket, `send` pushes that bucket to the ledger, and `end` pushes the final snapshot.
  */
 export function createMeterReporter(
   { nodeId, calls }: Pick<NodeServices, 'nodeId' | 'calls'>,
@@ -72,8 +72,8 @@ export function createMeterReporter(
   // The RPC fails only if the primary process is gone, in which case this process exits too.
   const send = async (bucket: BucketJson = read()) =>
     calls.call(nodeId, STORE_CALL, toPayload(bucket)).catch(() => {})
-  // Also send the new hour's bucket right away, because a lost bucket only shows as a gap if it was
-  // known.
+  // At the end of an hour, send the finished bucket and then the new, empty one. The ledger can
+  // only report a lost bucket as a gap if it knows that the bucket existed.
   meter.onHourEnd((bucket) => void send(bucket).then(async () => send()))
   const end = async () => {
     hasEnded = true
@@ -85,8 +85,8 @@ export function createMeterReporter(
 interface UsageLedgerOptions extends UsageReplicatorOptions {
   readonly database?: UsageTable | undefined
   /**
-   * The clock used to expire buckets, so that a fast local clock cannot erase any
-   * (`RecordStore.certainMs`).
+   * Returns the time used to expire buckets. This is the record store's GC watermark rather than
+   * the local clock, so a clock that runs ahead cannot erase usage data.
    */
   readonly certainMs: () => number
 }
@@ -131,7 +131,7 @@ export class UsageLedger {
     this.timers.push(setInterval(() => void this.save(), SAVE_INTERVAL_MS).unref())
   }
 
-  /** Fetches the buckets that only one node has, and starts periodic replication. */
+  /** Fetches under-replicated usage buckets from peers, and starts periodic replication. */
   async restore(): Promise<void> {
     const tick = () => void this.copies.tick(performance.now(), Date.now())
     this.timers.push(setInterval(tick, TICK_MS).unref())
@@ -150,8 +150,8 @@ export class UsageLedger {
   }
 
   /**
-   * Saves the current buckets and drops expired ones. Never rejects, since the next save catches
-   * up.
+   * Saves the current usage buckets and evicts expired ones. Never rejects; a failed save is
+   * retried at the next interval.
    */
   private async save(): Promise<void> {
     const { store, database, certainMs, logger } = this.options
@@ -159,7 +159,7 @@ export class UsageLedger {
       await this.storeBuckets(await this.collectCurrent())
       await database?.save(store, Date.now(), certainMs())
     } catch (error) {
-      logger.error('usage not saved', { reason: describeError(error) })
+      logger.error('failed to save usage data', { reason: describeError(error) })
     }
     await store.evict(certainMs())
   }
@@ -177,8 +177,9 @@ export class UsageLedger {
     const { nodeId, store } = this.options
     const currentBuckets = await this.collectCurrent()
     for (const [id, bucket] of currentBuckets) store.put(id, bucket)
-    // For a local query, list every known bucket and let `findGaps` pick those that no node has. A
-    // loss then shows up immediately, rather than after the next replication round.
+    // For a query from this node, list every known bucket as possibly lost; `findGaps` filters out
+    // those that some node has. A loss then shows up immediately, rather than after the next
+    // replication round.
     const bucketRefs =
       callerId === nodeId ? [...this.copies.knownBuckets.values()] : this.copies.lost
     return {
@@ -211,8 +212,8 @@ export class UsageLedger {
   }
 
   /**
-   * Tries each peer in turn until one has accepted all buckets. Peers that are also leaving are
-   * tried last.
+   * Hands this node's usage buckets over to a peer, trying each peer until one accepts them all.
+   * Peers that are also shutting down are tried last.
    */
   private async handOver(): Promise<void> {
     const { nodeId, table, logger, store, database } = this.options

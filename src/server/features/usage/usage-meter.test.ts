@@ -36,7 +36,7 @@ test('UsageMeter: attributes a request to its endpoint, and a rejected request t
   })
 })
 
-test('UsageMeter: returns to the correct hour when a fast clock is set back', () => {
+test('UsageMeter: records usage in the correct hour after a fast clock is corrected', () => {
   vi.setSystemTime(Date.parse('2028-07-01T12:00:00Z'))
   const meter = new UsageMeter()
   vi.setSystemTime(START)
@@ -69,7 +69,7 @@ test("UsageMeter: splits a connection's and a tunnel's usage across the hours th
   })
 })
 
-test('UsageMeter: with many endpoints, the busiest keep their rows and the totals stay exact', () => {
+test('UsageMeter: above the endpoint limit, the busiest endpoints keep their own rows and the totals stay exact', () => {
   const meter = new UsageMeter()
   const use = { requestBytes: 1, responseBytes: 0, durationMs: 0 }
   const ask = (i: number) => meter.finished({ request: { endpointId: `e${i}` }, attempts: 1 }, use)

@@ -3,8 +3,8 @@ import type { Usage } from './usage-counts.ts'
 import { HOUR_MS, UsageBucket, type BucketJson } from './usage-bucket.ts'
 
 /**
- * A request on the proxy port. The same object is passed to `connected` and `finished`, which links
- * the two calls.
+ * A request on the proxy port. Object identity is used to match a connection's `connected` call
+ * with its `finished` call.
  */
 interface MeteredRequest {
   readonly tenantId?: string | undefined
@@ -14,21 +14,23 @@ interface MeteredRequest {
 
 interface RequestOutcome {
   readonly request: MeteredRequest
-  /** The number of upstreams tried; 0 if the request was rejected or there were none. */
+  /**
+   * The number of upstreams tried; 0 if the request was rejected or the endpoint had no upstreams.
+   */
   readonly attempts: number
 }
 
 interface OpenConnection {
   /** Returns the connection's total usage so far. */
   readonly read: () => RequestUsage
-  /** The part of that usage that has already been added to a bucket. */
+  /** The connection's usage that has already been added to a bucket. */
   counted: RequestUsage
 }
 
 interface OpenTunnel {
   readonly tenantId: string
   readonly endpointId: string
-  /** A `performance.now()` timestamp. */
+  /** The `performance.now()` time up to which the tunnel's connected time has been counted. */
   countedUntilMs: number
 }
 
@@ -38,8 +40,8 @@ const NO_USE: RequestUsage = { requestBytes: 0, responseBytes: 0, durationMs: 0 
  * Meters the usage of tenants and endpoints in this process, in one bucket per hour.
  *
  * A request is counted when it completes. Connections and tunnels may last for days, so their usage
- * so far is added whenever the bucket is read and when its hour ends. The meter has no timer: it
- * detects the end of an hour on the next read, or when a request or tunnel finishes.
+ * is added incrementally whenever the bucket is read and when the hour ends. The meter has no
+ * timer: it detects the end of an hour on the next read, or when a request or tunnel finishes.
  */
 export class UsageMeter implements RequestWatcher {
   readonly isActive = true
@@ -117,7 +119,9 @@ export class UsageMeter implements RequestWatcher {
   }
 }
 
-/** Adds the part of `use` that is not already in `counted`. */
+/**
+ * Adds the difference between a request's total usage and the part that has already been counted.
+ */
 function addUse(usage: Usage, use: RequestUsage, counted: RequestUsage): void {
   usage.receivedBytes += use.requestBytes - counted.requestBytes
   usage.sentBytes += use.responseBytes - counted.responseBytes

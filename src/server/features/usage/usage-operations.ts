@@ -34,7 +34,7 @@ const endpointUsage = object('EndpointUsage', "An endpoint's usage.", {
   ...counts,
 })
 
-const gap = object('UsageGap', 'Usage data that no reachable node has.', {
+const gap = object('UsageGap', 'A gap in the usage data: counts that no reachable node has.', {
   node_id: text('The node that recorded the missing data.'),
   since: time('When the gap starts. After a crash, up to a minute of data is missing.'),
 })
@@ -43,7 +43,7 @@ const usage = object('Usage', 'The usage across all nodes.', {
   from: time('The start of the first hour included.'),
   to: time('The end of the last hour included, which may be in the future.'),
   counted_since: time(
-    'When the earliest data on any node was recorded. Nothing is known about earlier usage.',
+    'When the oldest retained usage data was recorded. Usage before this time is unknown.',
   ),
   total: object('', 'The overall total.', counts),
   tenants: list('The tenants, sorted by request count in descending order.', tenantUsage),

@@ -8,8 +8,8 @@ import { INDEX_CALL, findNewestCopies, type BucketRef, type UsageIndex } from '.
 import { parseHourMs, RETENTION_MS, type SentBucket, type UsageStore } from './usage-store.ts'
 
 /**
- * RPC that fetches buckets by ID. The response holds as many as fit in one batch, in the requested
- * order.
+ * RPC that fetches usage buckets by ID. The response contains as many buckets as fit in one batch,
+ * in the requested order.
  */
 const COPY_CALL = defineCall<{ readonly ids: readonly unknown[] }, readonly SentBucket[]>({
   name: 'usage.copy',
@@ -50,12 +50,15 @@ export class UsageReplicator {
     const [batch = []] = this.options.store.batches(ids.map(String))
     return batch
   })
-  /** Every bucket from the last two weeks that this node has seen listed, by ID. */
+  /** Every usage bucket from the last two weeks that has appeared in any node's index, by ID. */
   readonly knownBuckets = new Map<string, BucketRef>()
-  /** The known buckets that no reachable node had in the last round. */
+  /** The known usage buckets that no reachable node had in the last replication round. */
   lost: readonly BucketRef[] = []
   private readonly options: UsageReplicatorOptions
-  /** The comma-separated IDs of the nodes that were reachable in the last round. */
+  /**
+   * The comma-separated IDs of the nodes that were reachable in the last replication round. Used to
+   * detect membership changes.
+   */
   private nodeIds = ''
   private dueMs = 0
   private isBusy = false
@@ -65,8 +68,8 @@ export class UsageReplicator {
   }
 
   /**
-   * Runs a round if one is due. `nowMs` is monotonic time and `dateMs` is wall-clock time. Never
-   * rejects.
+   * Runs a replication round if one is due. `nowMs` is monotonic time and `dateMs` is wall-clock
+   * time. Never rejects.
    */
   async tick(nowMs: number, dateMs: number): Promise<void> {
     const nodeIds = reachableIds(this.options.table).join()
@@ -77,7 +80,8 @@ export class UsageReplicator {
   }
 
   /**
-   * Runs the startup round, which fetches under-replicated buckets from any node. Never rejects.
+   * Runs the initial replication round, which fetches under-replicated buckets from any node. Never
+   * rejects.
    */
   async restore(dateMs: number): Promise<void> {
     await this.runRound(dateMs, true)
@@ -98,7 +102,7 @@ export class UsageReplicator {
         ),
       )
     } catch (error) {
-      logger.warn('usage not copied; retrying in a minute', { reason: describeError(error) })
+      logger.warn('failed to replicate usage data; retrying in a minute', { reason: describeError(error) })
     } finally {
       this.isBusy = false
     }
@@ -148,8 +152,8 @@ export class UsageReplicator {
         const bucket = parseBucket(batch.get(id))
         if (bucket !== undefined) store.put(id, bucket)
       }
-      // Continue after the last bucket received. If none was received, the peer has none of the
-      // requested ones.
+      // Continue after the last bucket received. An empty response means that the peer has none of
+      // the requested buckets, so skip them all.
       next += requestedIds.findLastIndex((id) => batch.has(id)) + 1 || requestedIds.length
     }
     for (const id of ids) await store.save(id)

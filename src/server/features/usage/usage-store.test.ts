@@ -21,7 +21,7 @@ async function storeInFolder() {
   return { folder: directory, logger, store: new UsageStore({ directory, logger }) }
 }
 
-test('UsageStore: keeps the newer of two copies', () => {
+test('UsageStore: keeps the newer of two copies of a usage bucket', () => {
   const store = new UsageStore({ directory: '', logger: new RecordingLogger() })
   const [id, newer] = bucketOf(NOON, 5)
   for (const requests of [4, 5, 3]) store.put(id, bucketOf(NOON, requests)[1])
@@ -29,7 +29,7 @@ test('UsageStore: keeps the newer of two copies', () => {
   expect(() => store.put('../../etc/passwd', newer)).toThrow('has the id')
 })
 
-test('UsageStore: a period includes the hours that start within it', () => {
+test('UsageStore: a query for a period includes the hourly buckets that start within it', () => {
   const store = new UsageStore({ directory: '', logger: new RecordingLogger() })
   for (let hour = 0; hour < 4; hour++) store.put(...bucketOf(NOON + hour * HOUR_MS + 1, 1))
   const hours = (fromMs: number, toMs: number) =>
@@ -88,6 +88,9 @@ test('UsageStore: only logs a failure to write or remove a file', async () => {
   store.put(id, bucket)
   await store.save(id)
   await store.evict(NOON)
-  expect(logger.messages).toEqual(['usage not saved', 'old usage not removed'])
+  expect(logger.messages).toEqual([
+    'failed to save usage data',
+    'failed to delete expired usage data',
+  ])
   expect(store.get(id)).toBeUndefined()
 })

@@ -8,7 +8,7 @@ import { HOUR_MS, parseBucket, computeWeight, type BucketJson } from './usage-bu
 /** How long usage data is retained. */
 export const RETENTION_MS = 14 * 24 * HOUR_MS
 
-/** The memory limit for all buckets. Above it, `evict` drops the oldest. */
+/** The memory limit for all usage buckets. Above this limit, the oldest buckets are evicted. */
 const BYTES_MAX = 64 * 1_024 * 1_024
 
 /** The maximum size of one RPC batch. A bucket larger than this is sent on its own. */
@@ -26,15 +26,16 @@ const FILE_EXTENSION = '.json'
 /** The metadata of one copy of a bucket, which is enough to tell which of two copies is newer. */
 export interface BucketEntry extends Pick<BucketJson, 'nodeId' | 'openAtMs'> {
   readonly id: string
-  /** See `computeWeight`. */
+  /** The sum of all counts in the bucket, which acts as its version number. */
   readonly weight: number
 }
 
 export type SentBucket = readonly [id: string, bucket: BucketJson]
 
 /**
- * Whether `copy` is newer than `other`: it has a higher weight, or the same weight and was taken
- * later. A final copy counts as later than any open one, and any copy is newer than none.
+ * Whether `copy` is a newer snapshot of a usage bucket than `other`. The higher total count
+ * (`weight`) wins, and then the later snapshot time. A final snapshot is later than any other.
+ * Always true if `other` is undefined.
  */
 export function isNewer(copy: BucketEntry, other: BucketEntry | undefined): boolean {
   if (copy.weight !== other?.weight) return copy.weight > (other?.weight ?? -1)
@@ -103,7 +104,10 @@ export class UsageStore {
       .map(({ id, weight, nodeId, openAtMs }) => ({ id, weight, nodeId, openAtMs }))
   }
 
-  /** Returns the IDs of the buckets in this period that `others` lacks or has older copies of. */
+  /**
+   * Returns the IDs of the buckets in this period that are missing from `remoteEntries` or are
+   * newer than the remote copy.
+   */
   newerThan(others: readonly BucketEntry[], fromMs: number, toMs: number): string[] {
     const otherEntries = new Map(others.map((entry) => [entry.id, entry]))
     const newer = this.entries(fromMs, toMs).filter((entry) =>
@@ -172,7 +176,7 @@ export class UsageStore {
     try {
       await file.write(() => this.get(id) ?? bucket)
     } catch (error) {
-      logger.error('usage not saved', { path, reason: describeError(error) })
+      logger.error('failed to save usage data', { path, reason: describeError(error) })
     }
   }
 
@@ -217,7 +221,7 @@ export class UsageStore {
       const path = join(directory, id + FILE_EXTENSION)
       // A file that cannot be removed is loaded and evicted again after the next restart.
       await rm(path, { force: true }).catch((error: unknown) => {
-        logger.error('old usage not removed', { path, reason: describeError(error) })
+        logger.error('failed to delete expired usage data', { path, reason: describeError(error) })
       })
     }
   }
@@ -226,7 +230,7 @@ export class UsageStore {
 async function readBucket(file: StateFile): Promise<BucketJson> {
   const bucket = parseBucket(await file.read())
   if (bucket !== undefined) return bucket
-  throw file.createCorruptionError('it is not a usage bucket')
+  throw file.createCorruptionError('the file does not contain a usage bucket')
 }
 
 /**

@@ -9,8 +9,8 @@ import type { UsageFilter, UsageSum } from './usage-sum.ts'
 export const DATABASE_ID = '(database)'
 
 /**
- * The maximum number of buckets per query. Queries are kept short because records share the
- * connection.
+ * The maximum number of buckets per query. Queries are kept short because the record store shares
+ * the database connection.
  */
 const BUCKETS_MAX = 10
 
@@ -43,7 +43,10 @@ export class UsageTable {
     this.database = database
   }
 
-  /** Writes the buckets for which the store has newer copies, and deletes expired rows. */
+  /**
+   * Writes the buckets that are newer in the local store than in the database, and deletes expired
+   * rows.
+   */
   async save(store: UsageStore, nowMs: number, certainMs: number): Promise<void> {
     const period = { fromMs: nowMs - RETENTION_MS, toMs: nowMs + HOUR_MS }
     const { sheets } = await this.index(period)
@@ -54,8 +57,8 @@ export class UsageTable {
       const values = [id, nodeId, sinceMs, openAtMs, computeWeight(bucket), JSON.stringify(bucket)]
       await this.database.queryIfUp(UPSERT_QUERY, values)
     }
-    // Use the earlier of our clock and the database's, so that no single wrong clock can erase all
-    // data.
+    // Expire rows by the earlier of the cluster's time and the database's clock, so that a single
+    // wrong clock cannot erase all data.
     await this.database.queryIfUp(
       'DELETE FROM piko_usage WHERE since_ms < least($2, extract(epoch FROM now()) * 1000) - $1',
       [RETENTION_MS + HOUR_MS, certainMs],

@@ -89,7 +89,7 @@ test('UsageView: sums the counts of all nodes', async () => {
   expect(await n2.read({ toMs: Date.now() - 3_600_000 })).toMatchObject({ total: used(0) })
 })
 
-test('UsageView: a leaving node hands over its buckets, which count only once when it returns', async () => {
+test('UsageView: a node that shuts down hands its usage buckets to a peer, and they are not counted twice when it restarts', async () => {
   const cluster = new FakeCluster()
   const [n1, n2, n3] = [cluster.start('n1'), cluster.start('n2'), cluster.start('n3')]
   for (const node of [n1, n2, n3]) node.request('shop')
@@ -103,7 +103,7 @@ test('UsageView: a leaving node hands over its buckets, which count only once wh
   expect(await again.read()).toMatchObject({ total: used(4) })
 })
 
-test('UsageLedger: a peer that is also leaving rejects the handover, and the next peer accepts it', async () => {
+test('UsageLedger: a peer that is itself shutting down rejects a usage handover, and the next peer accepts it', async () => {
   const cluster = new FakeCluster()
   const [n1, n2, n3] = [cluster.start('n1'), cluster.start('n2'), cluster.start('n3')]
   n1.request('shop')
@@ -123,7 +123,7 @@ async function copiedCluster() {
   return { cluster, n1, n2, n3 }
 }
 
-test('UsageReplicator: every bucket has a second copy, even after a node is killed', async () => {
+test('UsageReplicator: every usage bucket keeps two replicas, even after a node is killed', async () => {
   const { n1, n2, n3 } = await copiedCluster()
   const counts = [n1, n2, n3].map(({ store }) => store.entries(0, Date.now() + 1).length)
   expect(counts).toEqual([2, 2, 2])
@@ -133,7 +133,7 @@ test('UsageReplicator: every bucket has a second copy, even after a node is kill
   expect(await n3.read()).toMatchObject({ total: used(3) })
 })
 
-test('UsageReplicator: a starting node fetches the buckets that have only one copy', async () => {
+test('UsageReplicator: a starting node fetches under-replicated usage buckets', async () => {
   const { cluster, n1, n2, n3 } = await copiedCluster()
   n1.kill()
   const next = cluster.start('n4')
@@ -143,7 +143,7 @@ test('UsageReplicator: a starting node fetches the buckets that have only one co
   expect(await n3.read()).toMatchObject({ total: used(3) })
 })
 
-test('UsageView: a killed node leaves a gap, but a graceful shutdown does not', async () => {
+test('UsageView: a killed node leaves a gap in the usage data, but a graceful shutdown does not', async () => {
   const { n1, n2, n3 } = await copiedCluster()
   expect(await n3.read()).toMatchObject({ gaps: [] })
   n1.request('shop')
@@ -154,7 +154,7 @@ test('UsageView: a killed node leaves a gap, but a graceful shutdown does not', 
   expect(await n3.read({ toMs: Date.now() - 3_600_000 })).toMatchObject({ gaps: [] })
 })
 
-test('UsageView: a bucket with both copies lost is reported as a gap until one comes back', async () => {
+test('UsageView: a usage bucket that has lost both replicas is reported as a gap until a replica is back', async () => {
   const { cluster, n1, n2, n3 } = await copiedCluster()
   await n1.beginToLeave()
   n1.kill()

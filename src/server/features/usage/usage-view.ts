@@ -27,10 +27,10 @@ import { describeError } from '../../../std/errors.ts'
 
 /**
  * Sums the usage of the whole cluster in two steps. First, all nodes and the database list their
- * buckets. Then each bucket is assigned to one holder of its newest copy, and each holder sums the
- * buckets assigned to it. A bucket is thus counted once, however many copies exist.
+ * buckets. Then each bucket is assigned to one replica that has its newest copy, and each replica
+ * sums its assigned buckets. A bucket is thus counted once, however many copies exist.
  *
- * A failing holder does not fail the query. It is listed in `missing_nodes`, and the total may be
+ * A failing replica does not fail the query. It is listed in `missing_nodes`, and the total may be
  * too low.
  */
 export class UsageView implements UsageReader {
@@ -81,8 +81,8 @@ export class UsageView implements UsageReader {
   }
 
   /**
-   * Fetches all indexes. The database comes last, so that it is only queried for buckets that no
-   * node has.
+   * Fetches the bucket index of every node and of the database. The database's index comes last, so
+   * its buckets are used only if no node has them.
    */
   private async fetchIndexes(period: Period): Promise<GatherResult<UsageIndex>> {
     const nodes = await gather(this.calls, reachableIds(this.table), INDEX_CALL, period)
@@ -95,8 +95,8 @@ export class UsageView implements UsageReader {
   }
 
   /**
-   * Adds one holder's buckets to `sum`. Returns the holder as a missing node if it failed, or else
-   * an empty list.
+   * Adds the given buckets from one node or the database to `sum`. Returns the `missing_nodes`
+   * entry if that source failed, or else an empty list.
    */
   private async addTo(
     sum: UsageSum,
@@ -122,7 +122,10 @@ export class UsageView implements UsageReader {
   }
 }
 
-/** Assigns each bucket to the first holder of its newest copy. Returns the bucket IDs by holder. */
+/**
+ * Assigns each usage bucket to the first node that has its newest copy. Returns the bucket IDs
+ * grouped by node.
+ */
 function assignBuckets(indexes: readonly UsageIndex[], fromMs: number): Map<string, string[]> {
   const ids = new Map<string, string[]>()
   for (const [id, { holders }] of findNewestCopies(indexes)) {

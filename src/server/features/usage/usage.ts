@@ -8,8 +8,9 @@ import { UsageView } from './usage-view.ts'
 import { UsageTable } from './usage-table.ts'
 
 /**
- * A worker sends its first bucket this soon after starting. If the worker then dies before the
- * first save, the primary process already knows of the bucket and reports the lost counts as a gap.
+ * The delay before a worker sends its first usage bucket to the primary process. It is short so
+ * that, if the worker dies before the first save, the primary already knows of the bucket and can
+ * report a gap.
  */
 const FIRST_SEND_MS = 2_000
 

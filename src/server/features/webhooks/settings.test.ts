@@ -26,9 +26,17 @@ test('webhooks: accepts event types, event groups and tenants', () => {
 })
 
 test.each([
-  ['no URL', { secret: GOOD.secret }, 'missing url'],
-  ['no secret', { url: GOOD.url }, 'missing secret: receivers could not tell'],
-  ['a password', { ...GOOD, secret: 'hunter2' }, 'secret is not whsec_ and 24 to 64 random bytes'],
+  ['no URL', { secret: GOOD.secret }, '"url" is required'],
+  [
+    'no secret',
+    { url: GOOD.url },
+    '"secret" is required: without it, receivers cannot distinguish',
+  ],
+  [
+    'a password as the secret',
+    { ...GOOD, secret: 'hunter2' },
+    '"secret" must be whsec_ followed by 24 to 64 random bytes',
+  ],
   ['an unknown type', { ...GOOD, events: ['endpoint.offlin'] }, 'endpoint.offlin'],
 ])('webhooks: rejects %s', (_, webhook, message) => {
   expect(() => load(webhook)).toThrow(message)

@@ -14,14 +14,14 @@ const webhookSection = section(
         followsFile: true,
         help:
           'Secret used to sign the requests (Standard Webhooks): whsec_ followed by 24 to 64 ' +
-          'random bytes in base64. To rotate it, give the new and the old secret, separated ' +
-          'by a space.',
+            'random bytes in base64. To rotate the secret, set the new and the old one, ' +
+            'separated by a space.',
       }),
     ),
     events: list({
       ifEmpty: 'deliberate',
       of: choice(EVENT_PATTERNS, { help: 'An event type, or a group such as endpoint.*' }),
-      help: 'The event types to send, or groups such as endpoint.*; by default all.',
+      help: 'Event types to send, or groups such as endpoint.*. By default all events are sent.',
     }),
     tenants: list({
       ifEmpty: 'deliberate',
@@ -33,15 +33,15 @@ const webhookSection = section(
   },
   {
     *check({ url: target, secret: key }) {
-      if (target === '') yield { at: 'url', text: 'missing url' }
+      if (target === '') yield { at: 'url', text: '"url" is required' }
       if (!key.isSet) {
         yield (
-          "missing secret: without it, receivers cannot distinguish Piko's events from " +
-            'forged ones'
+          '"secret" is required: without it, receivers cannot distinguish Piko\'s events ' +
+            'from forged ones'
         )
       } else {
         const error = validateSecrets(key.reveal())
-        if (error !== undefined) yield { at: 'secret', text: `secret ${error}` }
+        if (error !== undefined) yield { at: 'secret', text: `"secret" ${error}` }
       }
     },
   },
@@ -52,9 +52,9 @@ export const webhookItems = items(webhookSection, {
   reload: true,
   called: { noun: 'webhook', by: 'url' },
   help:
-    'URLs to notify of events, such as nodes, endpoints and agents coming and going, ' +
-    'expiring certificates and exceeded limits. Must be the same on all nodes; one node ' +
-    'sends each event.',
+    'URLs to notify of events, such as nodes, endpoints and agents going online or offline, ' +
+      'expiring certificates and exceeded limits. Must be the same on all nodes; only one node ' +
+      'sends each event.',
 })
 
 export type WebhookConfig = ConfigOf<typeof webhookSection>

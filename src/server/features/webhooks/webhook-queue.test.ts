@@ -128,7 +128,7 @@ test('WebhookQueue: when the leader is killed, the next node sends the remaining
   expect(world.nodes.map(({ size }) => size)).toEqual([0])
 })
 
-test('WebhookQueue: a rejected event blocks only its own subject', () => {
+test('WebhookQueue: an event that the receiver rejects blocks only later events with the same subject', () => {
   const world = new World()
   world.refused = 'bad'
   world.add(event('bad'), event('after'), event('w1', 'wiki'))
@@ -143,7 +143,7 @@ test('WebhookQueue: a rejected event blocks only its own subject', () => {
   expect(world.accepted.slice(19)).toEqual(['bad', 'after'])
 })
 
-test('WebhookQueue: abandons an event after an hour', () => {
+test('WebhookQueue: stops retrying an event after one hour', () => {
   const world = new World(2)
   world.isReceiverUp = false
   world.add(event('e1'))
@@ -197,7 +197,7 @@ test("WebhookQueue: each subject's events stay in order under any request failur
   )
 })
 
-test('WebhookQueue: rejected subjects neither delay another subject nor flood the receiver', () => {
+test('WebhookQueue: retries of rejected events neither delay other subjects nor flood the receiver', () => {
   const world = new World()
   world.failure = { kind: 'refused', retryAfterMs: 0 }
   world.isReceiverUp = false
@@ -243,7 +243,7 @@ test('WebhookQueue: sends nothing to a receiver that responded 410 until it is r
   expect(world.accepted).toEqual(['e4'])
 })
 
-test('WebhookQueue: missed events are queued before later ones, and delivered events are not requeued', () => {
+test('WebhookQueue: backfilled events are queued before newer events, and delivered events are not requeued', () => {
   const world = new World()
   const at = (timeMs: number) => ({ ...event(`e${timeMs}`), timeMs })
   world.add(at(1))
@@ -256,7 +256,7 @@ test('WebhookQueue: missed events are queued before later ones, and delivered ev
   expect(world.accepted).toEqual(['e1', 'e2', 'e3', 'e4', 'e5'])
 })
 
-test("WebhookQueue: a node's events keep their order, however they arrive", () => {
+test('WebhookQueue: events from one node are sent in their original order, regardless of arrival order', () => {
   const world = new World()
   const of = (nodeId: string, serial: number, timeMs: number) => {
     return { ...event(`${nodeId}.${serial}`), nodeId, serial, timeMs }
@@ -271,7 +271,7 @@ test("WebhookQueue: a node's events keep their order, however they arrive", () =
   expect(world.accepted).toEqual(['n1.1', 'n1.2', 'n2.1', 'n1.3', 'n1.4'])
 })
 
-test("WebhookQueue: the one-hour limit uses the sender's running time, not the event's timestamp", () => {
+test("WebhookQueue: the one-hour retry limit is measured by the sender's elapsed time, not by the event's timestamp", () => {
   const world = new World(2)
   world.isReceiverUp = false
   const [old, early] = [event('old'), { ...event('early', 'wiki'), timeMs: 9e12 }]
@@ -286,7 +286,7 @@ test("WebhookQueue: the one-hour limit uses the sender's running time, not the e
   expect(world.nodes.map(({ size }) => size)).toEqual([0, 0])
 })
 
-test('WebhookQueue: a follower drops an event after two hours', () => {
+test('WebhookQueue: a node that is not the leader drops a queued event after two hours', () => {
   const world = new World(2)
   world.nodes[1]?.add(event('e1'), world.nowMs)
   world.pass(119 * MINUTE_MS, 500)

@@ -9,14 +9,14 @@ import { sortPerNode, interleave } from '../../events/interleave.ts'
 const QUEUE_MAX = 10_000
 
 /**
- * How long the sender keeps retrying an event. Measured as elapsed running time: an event's
- * timestamp is never compared with a clock, since either may be off by years.
+ * How long the leader keeps retrying an event. Measured on a monotonic clock from when the event
+ * was queued, because the event's timestamp or the wall clock may be wrong.
  */
 const DELIVERY_TTL_MS = 3_600_000
 
 /**
- * The other nodes keep events longer, so that the sender reports the loss even if it received the
- * event last.
+ * How long follower nodes keep an event. Longer than the leader's TTL, so that the leader is the
+ * node that reports the drop, even if it received the event last.
  */
 const FOLLOWER_TTL_MS = 2 * DELIVERY_TTL_MS
 
@@ -36,7 +36,8 @@ const EVENT_BACKOFF = { minMs: 1_000, maxMs: 60_000, jitter: 0.2 }
 const RECEIVER_BACKOFF = { minMs: 500, maxMs: 10_000, jitter: 0.2 }
 
 /**
- * The maximum number of rejected events retried per tick, since a receiver may reject thousands.
+ * The maximum number of rejected events that are retried per timer tick, since a receiver may
+ * reject thousands.
  */
 const RETRIES_PER_TICK_MAX = 8
 
@@ -55,7 +56,10 @@ export type DropReason = 'expired' | 'full' | 'gone'
 
 /** The callbacks through which the queue performs I/O. */
 export interface WebhookQueueHost {
-  /** Sends the event. The host must call `completed` afterwards. */
+  /**
+   * Sends the event. The implementation must report the result by calling
+   * `WebhookQueue.onDeliveryResult`.
+   */
   send(event: PikoEvent): void
   /** Called when the event has been delivered or abandoned, so that peers can drop it too. */
   settled(event: PikoEvent): void
@@ -71,16 +75,16 @@ interface QueuedEvent {
   readonly receivedMs: number
 }
 
-/** The ordered events of one subject. Only the first is sent at a time. */
+/**
+ * The FIFO queue of events for one subject (such as a node or an endpoint). Only the first event is
+ * in flight at any time.
+ */
 interface Lane {
   readonly key: string
   readonly events: Map<string, QueuedEvent>
-  /** The highest serial number seen from each node. */
+  /** The highest event serial number seen from each node. */
   readonly serials: Map<string, number>
-  /**
-   * True if an event arrived after a later event from the same node, so that the lane needs
-   * sorting.
-   */
+  /** True if events from the same node arrived out of order, so that the queue needs sorting. */
   needsSort: boolean
   readonly backoff: Backoff
   retryAtMs: number
@@ -90,31 +94,31 @@ interface Lane {
 }
 
 /**
- * Schedules the delivery of events to one receiver. All nodes queue the events, but only the leader
- * sends them:
+ * Schedules the delivery of events to one webhook receiver. All nodes queue the events, but only
+ * the leader sends them. Each subject has its own queue:
  *
- *     lanes   shop  [ online ][ offline ][ online ]     one request at a time, preserving order
- *             wiki  [ offline ]                         other subjects are not blocked
+ *     shop  [ online ][ offline ][ online ]     one request at a time, preserving order
+ *     wiki  [ offline ]                         other subjects are not blocked
  *
  * After a failure, the receiver gets one request at a time until it accepts events again. A
- * rejected event delays only its own lane.
+ * rejected event delays only the events of its own subject.
  */
 export class WebhookQueue {
   private readonly host: WebhookQueueHost
   private readonly random: Random
   /** The queued events by ID, oldest first. */
   private readonly queued = new Map<string, QueuedEvent>()
-  /** The lanes in round-robin order: the most recently tried come last. */
+  /** The per-subject queues in round-robin order: the most recently tried come last. */
   private readonly lanes = new Map<string, Lane>()
   /**
-   * The IDs of events that were delivered or abandoned on any node. Peers may still offer these
-   * events.
+   * The IDs of events that were delivered or dropped on any node. Used to ignore those events if a
+   * peer sends them again.
    */
   private readonly settledEventIds = new BoundedSet<string>(QUEUE_MAX)
   private readonly receiverBackoff: Backoff
   private leaderFromMs = Number.POSITIVE_INFINITY
   private pausedUntilMs = 0
-  /** The lane of each in-flight event, by event ID. */
+  /** Maps the ID of each in-flight event to its subject's queue. */
   private readonly inFlight = new Map<string, Lane>()
   private concurrencyLimit = REQUESTS_MAX
   private retriesLeft = RETRIES_PER_TICK_MAX
@@ -175,7 +179,7 @@ export class WebhookQueue {
   /** Handles the result of a delivery attempt. */
   completed(event: PikoEvent, outcome: DeliveryOutcome, nowMs: number): void {
     const lane = this.inFlight.get(event.id)
-    assert(lane !== undefined, 'a request completes only once')
+    assert(lane !== undefined, 'a delivery must complete only once')
     this.inFlight.delete(event.id)
     lane.isSending = false
     lane.isRefused = outcome.kind === 'refused'
@@ -194,7 +198,7 @@ export class WebhookQueue {
       if (outcome.kind === 'failed')
         this.slowDown(nowMs + Math.max(requestedDelayMs, this.receiverBackoff.nextMs()))
     }
-    // Move the lane to the end, so that other lanes go first.
+    // Move this subject's queue to the end of the round-robin order.
     this.lanes.delete(lane.key)
     if (lane.events.size > 0) this.lanes.set(lane.key, lane)
     this.send(nowMs)
@@ -296,8 +300,8 @@ export class WebhookQueue {
     this.queued.delete(event.id)
     this.host.changed?.()
     lane.events.delete(event.id)
-    // Keep a lane while its request is in flight, because the subject's next event must wait for
-    // it.
+    // Keep an empty subject queue while its request is in flight, so that the subject's next event
+    // waits for that request.
     if (lane.events.size === 0 && !lane.isSending) this.lanes.delete(lane.key)
   }
 }

@@ -43,7 +43,7 @@ export class WebhookReceiver {
     const headers = { 'content-type': 'application/json', ...extraHeaders }
     const request = { url, dialer, connections, method: 'POST', headers, body, signal }
     const response = await sendRequest(request).catch((cause: unknown) => {
-      throw signal.aborted ? new Error('no response in time', { cause }) : cause
+      throw signal.aborted ? new Error('the request timed out', { cause }) : cause
     })
     discard(response)
     return { status: response.statusCode ?? 0, retryAfter: response.headers['retry-after'] }

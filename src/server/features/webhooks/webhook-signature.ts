@@ -12,7 +12,7 @@ export function validateSecrets(secrets: string): string | undefined {
     const { length } = Buffer.from(match?.[1] ?? '', 'base64')
     return length >= KEY_BYTES.min && length <= KEY_BYTES.max
   })
-  return areAllValid ? undefined : `is not whsec_ and 24 to 64 random bytes in base64`
+  return areAllValid ? undefined : 'must be whsec_ followed by 24 to 64 random bytes in base64'
 }
 
 /** The parts of a webhook request that the signature covers. */

@@ -27,7 +27,10 @@ type Receiver = Pick<WebhookReceiver, 'post' | 'close'>
 export interface WebhookOptions extends WebhookSystem {
   readonly config: WebhookConfig
   readonly logger: Logger
-  /** Notifies peers that the event needs no further delivery. */
+  /**
+   * Notifies peers that the event has been delivered or dropped, so that they can remove it from
+   * their queues.
+   */
   readonly settled: (event: PikoEvent) => void
   /** Called when the queued events have changed. */
   readonly changed: () => void
@@ -88,7 +91,7 @@ export class Webhook implements WebhookQueueHost {
   }
 
   private onResponse(event: PikoEvent, response: WebhookResponse): void {
-    const reason = `the response has status ${response.status}`
+    const reason = `the receiver responded with status ${response.status}`
     this.completed(event, classifyResponse(response, this.options.timers.dateMs()), reason)
   }
 

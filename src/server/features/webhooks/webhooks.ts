@@ -17,7 +17,7 @@ import { Webhook, webhookKey, type WebhookSystem } from './webhook.ts'
 
 const TICK_MS = 500
 
-/** Notifies peers that an event needs no further delivery to a webhook. */
+/** The message that tells peers that an event has been delivered to a webhook or dropped. */
 interface SettledMessage {
   readonly webhook: string
   readonly id: string
@@ -32,15 +32,16 @@ interface WebhooksOptions extends WebhookSystem, Pick<SavedStateOptions, 'stateD
 }
 
 /**
- * Manages a node's webhooks. Every node queues the undelivered events. The oldest node sends them
- * and notifies its peers, so that the next node can take over if it dies:
+ * Manages a node's webhooks. Every node queues the undelivered events. The oldest node (the leader)
+ * sends them and notifies its peers of each delivery, so that another node can take over if the
+ * leader dies:
  *
  *     event ─▶ bus of each node ─▶ queue ──the oldest node──▶ receiver
  *                                    ▲                           │ 2xx
  *                                    └── "webhook-settled" ◀─────┘
  *
- * A node also merges in the queues of new peers and of peers whose queues differ, and its own saved
- * queue from `state_dir`.
+ * For anti-entropy, a node merges in the queues of new peers and of peers whose queues differ. At
+ * startup it also restores its own queue from `state_dir`.
  */
 export class Webhooks {
   readonly handlers: readonly CallHandler[]
@@ -89,7 +90,7 @@ export class Webhooks {
     this.counters = createCounters(metrics)
     metrics.gauge(
       'piko_webhooks_waiting_events',
-      'Events that a webhook has not accepted yet; `webhook` is the host of its URL.',
+      'Number of events queued for a webhook; `webhook` is the host of its URL.',
       () => this.getQueueSizesByHost(),
     )
     this.cancelTimer = options.timers.every(TICK_MS, () => this.tick())
@@ -171,7 +172,7 @@ export class Webhooks {
     )
   }
 
-  /** Sums the queue sizes by host, since several webhooks may share one. */
+  /** Sums the queue sizes by URL host, since several webhooks may use the same host. */
   private getQueueSizesByHost(): GaugeReading {
     const sizes = new Map<string, number>()
     for (const { host, queue } of this.webhooks.values()) {

@@ -213,7 +213,7 @@ async function checkResponses(
     outcome === undefined ? [] : [{ streamId: 2 * i + 1, outcome, body }],
   )
   const responses = await Promise.all(
-    awaited.map(async ({ streamId }) => client.buildResponse(streamId)),
+    awaited.map(async ({ streamId }) => client.responseTo(streamId)),
   )
   deepStrictEqual(
     // The text of a refusal is not checked.

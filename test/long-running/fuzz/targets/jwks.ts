@@ -65,6 +65,10 @@ export const jwks = fuzzTarget('jwks', damaged(documents), (bytes) => {
     }
   } catch (error) {
     // The message describes the error without quoting the server.
-    ok(error instanceof Error && /^(it is |it has |none of )/.test(error.message), String(error))
+    ok(
+      error instanceof Error &&
+        /^(the document is not |the key set has |none of )/.test(error.message),
+      String(error),
+    )
   }
 })

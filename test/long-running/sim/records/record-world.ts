@@ -137,7 +137,7 @@ export class RecordWorld {
 
   /** Whether calls between two processes arrive. */
   areConnected(one: SimNode, other: SimNode): boolean {
-    return !one.isOver && !other.isOver && !this.isTruncated(one.address, other.address)
+    return !one.isOver && !other.isOver && !this.isCut(one.address, other.address)
   }
 
   /** Rejects like NodeCalls. */
@@ -187,7 +187,7 @@ export class RecordWorld {
     if (!holds) this.violation ??= `at ${this.world.nowMs.toFixed(0)} ms: ${otherwise}`
   }
 
-  private isTruncated(one: string, other: string): boolean {
+  private isCut(one: string, other: string): boolean {
     const { network } = this.world
     return network.isBlocked(one, other) || network.isBlocked(other, one)
   }
@@ -202,13 +202,13 @@ export class RecordWorld {
     return new Promise((resolve) => {
       const cancel = from.timers.after(timeoutMs, () => resolve('silent'))
       const ask = async (): Promise<void> => {
-        if (this.isTruncated(from.address, address)) return
+        if (this.isCut(from.address, address)) return
         const callee = this.members.find((node) => node.address === address)
         if (callee === undefined) return resolve('refused')
         // The system closes the connections of a process that ends.
         const response = await Promise.race([respond(callee), callee.ended])
         await from.timers.wait(10 * this.random())
-        if (this.isTruncated(from.address, address)) return
+        if (this.isCut(from.address, address)) return
         cancel()
         resolve(response === undefined || callee.isOver ? 'silent' : response)
       }

@@ -77,7 +77,7 @@ export function writeName(name: string): Buffer {
     Buffer.of(0),
   ])
   const areLabelsValid = parts.every(({ length }) => length > 0 && length <= LABEL_BYTES_MAX)
-  if (!areLabelsValid || bytes.length > NAME_BYTES_MAX) throw new Error(`${name} is not a DNS name`)
+  if (!areLabelsValid || bytes.length > NAME_BYTES_MAX) throw new Error(`${name} is not a valid DNS name`)
   return bytes
 }
 
@@ -89,7 +89,8 @@ export function writeUint16s(...values: readonly number[]): Buffer {
 }
 
 /**
- * Parses a response, or the records in a query. Throws a RangeError if the message is malformed.
+ * Parses a DNS response. Also used to read the resource records of a query. Throws a RangeError if
+ * the message is malformed.
  */
 export function readResponse(bytes: Buffer): DnsResponse {
   let offset = HEADER_BYTES
@@ -106,7 +107,7 @@ export function readResponse(bytes: Buffer): DnsResponse {
     const data = bytes.subarray(dataStart, offset)
     records.push({ name, ...fields, ttl: bytes.readUInt32BE(end + 4), data, start, dataStart })
   }
-  if (offset !== bytes.length) throw new RangeError('the message has a wrong length')
+  if (offset !== bytes.length) throw new RangeError('the DNS message length does not match its records')
   return { bytes, code: bytes.readUInt8(3) & 0x0f, records }
 }
 
@@ -140,5 +141,5 @@ export function readName(
       offset += 1 + length
     }
   }
-  throw new RangeError('the message has a malformed name')
+  throw new RangeError('the DNS message contains a malformed name')
 }

@@ -51,7 +51,7 @@ async function applyChange(
   const controller = new AbortController()
   const abort = (): void => controller.abort(signal?.reason)
   const onTimeout = (): void =>
-    controller.abort(new Error(`changing the DNS record ${txt.name} timed out after 2 minutes`))
+    controller.abort(new Error(`updating the DNS record ${txt.name} timed out after 2 minutes`))
   const timer = setTimeout(onTimeout, CHANGE_TIMEOUT_MS)
   signal?.addEventListener('abort', abort)
   try {

@@ -9,7 +9,10 @@ const OUTPUT_LENGTH_MAX = 300
  * How long to wait for stderr to close after the hook exits. A child of the hook may keep it open.
  */
 const OUTPUT_WAIT_MS = 1_000
-/** Shorter values are not masked, because they are likely to be ordinary words. */
+/**
+ * The minimum length of a secret that is masked in hook output. Shorter values are likely to be
+ * ordinary words.
+ */
 const SECRET_LENGTH_MIN = 8
 const SECRET_VARIABLE = /KEY|TOKEN|SECRET|PASS|CREDENTIAL|AUTH/i
 
@@ -48,7 +51,7 @@ export async function runHook(
   }
   const reason = sanitizeLine(maskSecrets(output).trimEnd().slice(-OUTPUT_LENGTH_MAX))
   const exitStatus = child.signalCode ?? `exit code ${child.exitCode}`
-  throw new Error(`the hook ${path} ended with ${exitStatus}${reason === '' ? '' : `: ${reason}`}`)
+  throw new Error(`the hook ${path} failed with ${exitStatus}${reason === '' ? '' : `: ${reason}`}`)
 }
 
 /**

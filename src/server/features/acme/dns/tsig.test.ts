@@ -31,6 +31,6 @@ test('verifySignature: accepts a response only if it is signed with the right ke
       dateMs: 0,
     })
   expect(problemOf('key', REQUEST_MAC)).toBeUndefined()
-  expect(problemOf('guess', REQUEST_MAC)).toContain('wrong signature')
-  expect(problemOf('key', Buffer.alloc(32, 2))).toContain('wrong signature')
+  expect(problemOf('guess', REQUEST_MAC)).toContain('invalid signature')
+  expect(problemOf('key', Buffer.alloc(32, 2))).toContain('invalid signature')
 })

@@ -6,9 +6,9 @@ import type { DnsResponse } from './dns-message.ts'
 /** A TSIG key shared between Piko and a name server (RFC 8945). */
 export interface TsigKey {
   readonly keyName: string
-  /** For example `hmac-sha256`. */
+  /** The HMAC algorithm, such as `hmac-sha256`. */
   readonly keyAlgorithm: string
-  /** Base64-encoded. */
+  /** The shared secret, base64-encoded. */
   readonly keySecret: SecretText
 }
 
@@ -16,9 +16,9 @@ export interface TsigKey {
 const FUDGE_SECONDS = 300
 
 const TSIG_ERRORS: Readonly<Record<number, string>> = {
-  16: 'it has a different secret for the key (BADSIG)',
-  17: 'it has no key of this name and algorithm (BADKEY)',
-  18: 'its clock differs by more than 5 minutes (BADTIME)',
+  16: "the TSIG key secret does not match the server's (BADSIG)",
+  17: 'the server does not know this TSIG key name and algorithm (BADKEY)',
+  18: 'the clock skew between Piko and the server exceeds 5 minutes (BADTIME)',
 }
 
 /**
@@ -55,11 +55,11 @@ export function verifySignature(
 ): string | undefined {
   const record = records.at(-1)
   const additionalCount = bytes.readUInt16BE(10)
-  if (record?.type !== TYPE.tsig || additionalCount === 0) return 'its response is not signed'
+  if (record?.type !== TYPE.tsig || additionalCount === 0) return "the server's response is not signed"
   const { end } = readName(bytes, record.dataStart)
   const macEnd = end + 10 + bytes.readUInt16BE(end + 8)
   const error = bytes.readUInt16BE(macEnd + 2)
-  if (error !== 0) return TSIG_ERRORS[error] ?? `it refused the signature with the error ${error}`
+  if (error !== 0) return TSIG_ERRORS[error] ?? `the server rejected the TSIG signature with error ${error}`
   const unsigned = Buffer.from(bytes.subarray(0, record.start))
   unsigned.writeUInt16BE(bytes.readUInt16BE(macEnd), 0)
   unsigned.writeUInt16BE(additionalCount - 1, 10)
@@ -70,15 +70,15 @@ export function verifySignature(
   ])
   const mac = bytes.subarray(end + 10, macEnd)
   if (mac.length !== expected.length || !timingSafeEqual(mac, expected)) {
-    return 'its response has a wrong signature'
+    return "the server's response has an invalid signature"
   }
   const skewSeconds = Math.abs(dateMs / 1_000 - bytes.readUIntBE(end, 6))
   return skewSeconds > bytes.readUInt16BE(end + 6) ? TSIG_ERRORS[18] : undefined
 }
 
 /**
- * Computes the MAC over the message, the key's name, class, TTL and algorithm, and then `rest`,
- * which holds the timers and the error code (RFC 8945 §4.3).
+ * Computes the TSIG MAC (RFC 8945 §4.3). It covers the message, the TSIG record's name, class, TTL
+ * and algorithm, and `rest`, which holds the timers and the error code.
  */
 function computeMac(key: TsigKey, message: readonly Buffer[], rest: readonly Buffer[]): Buffer {
   const { keyName, keyAlgorithm, keySecret } = key

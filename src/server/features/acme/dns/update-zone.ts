@@ -25,7 +25,7 @@ export interface TxtChange {
 
 interface NameServer extends TsigKey {
   readonly server: HostPort | undefined
-  /** If empty, the zone is looked up on the server. */
+  /** The zone to update. If empty, the zone is found by querying the server. */
   readonly zone: string
 }
 
@@ -60,7 +60,7 @@ export async function updateZone(
   signal: AbortSignal,
 ): Promise<void> {
   const { server } = target
-  assert(server !== undefined, 'rfc2136.server is set')
+  assert(server !== undefined, 'rfc2136.server must be set')
   const sendRequest: SendRequest = (request) => exchange({ ...target, server }, request, signal)
   try {
     const { name, zone } =
@@ -68,16 +68,16 @@ export async function updateZone(
         ? await resolveNameAndZone(change.name, sendRequest)
         : { ...change, zone: target.zone }
     const data = Buffer.concat([Buffer.of(change.value.length), Buffer.from(change.value)])
-    // §2.5.1 adds a record to an RRset, and §2.5.4 deletes one record from it.
+    // RFC 2136: class IN adds a record to an RRset (§2.5.1), and class NONE deletes one (§2.5.4).
     const isAdded = change.action === 'present'
     const classAndTtl = isAdded
       ? { class: CLASS.internet, ttl: TTL_SECONDS }
       : { class: CLASS.none, ttl: 0 }
     const updates = [{ name, type: TYPE.txt, data, ...classAndTtl }]
     const { code } = await sendRequest({ opcode: OPCODE.update, name: zone, updates })
-    if (code !== 0) throw new Error(`it answered ${RCODE_NAMES[code] ?? code} for the zone ${zone}`)
+    if (code !== 0) throw new Error(`the server responded with ${RCODE_NAMES[code] ?? code} for the zone ${zone}`)
   } catch (cause) {
-    const message = `the name server ${formatHostPort(server)} did not update ${change.name}`
+    const message = `failed to update ${change.name} on the name server ${formatHostPort(server)}`
     throw new Error(message, { cause })
   }
 }
@@ -114,7 +114,7 @@ async function findZone(name: string, sendRequest: SendRequest): Promise<string>
     return findZone(getParentName(name), sendRequest)
   if (zone !== undefined && (code === 0 || code === NXDOMAIN)) return zone
   throw new Error(
-    `it has no zone for ${name}${code === 0 ? '' : ` (${RCODE_NAMES[code] ?? code})`}`,
+    `the server has no zone for ${name}${code === 0 ? '' : ` (${RCODE_NAMES[code] ?? code})`}`,
   )
 }
 
@@ -146,7 +146,7 @@ async function exchange(
     if (problem === undefined) return response
     throw new Error(problem)
   } catch (error) {
-    throw error instanceof RangeError ? new Error('its response is malformed') : error
+    throw error instanceof RangeError ? new Error("the server's response is malformed") : error
   }
 }
 
@@ -156,7 +156,7 @@ async function exchange(
  */
 async function send(server: HostPort, message: Buffer, signal: AbortSignal): Promise<Buffer> {
   const socket = addAbortSignal(signal, connect({ ...server, timeout: IDLE_TIMEOUT_MS }))
-  socket.once('timeout', () => socket.destroy(new Error('it did not answer in time')))
+  socket.once('timeout', () => socket.destroy(new Error("timed out waiting for the server's response")))
   socket.write(Buffer.concat([writeUint16s(message.length), message]))
   let received = Buffer.of()
   for await (const chunk of socket as AsyncIterable<Buffer>) {
@@ -164,5 +164,5 @@ async function send(server: HostPort, message: Buffer, signal: AbortSignal): Pro
     const end = received.length < 2 ? Infinity : 2 + received.readUInt16BE(0)
     if (received.length >= end) return received.subarray(2, end)
   }
-  throw new Error('it closed the connection')
+  throw new Error('the server closed the connection without a response')
 }

@@ -29,7 +29,7 @@ test.each([
   ['a challenge', dnsQuery(), 'ok aa txt'],
   ['a zone without a challenge', named('_acme-challenge.other.test'), 'ok aa soa'],
   ['a name below the zone', named(`a.${ZONE}`), 'NXDOMAIN aa soa'],
-  ['the first label twice', named(`_acme-challenge.${ZONE}`), 'NXDOMAIN aa soa'],
+  ['a repeated _acme-challenge label', named(`_acme-challenge.${ZONE}`), 'NXDOMAIN aa soa'],
   ['the longest name', named([...longest(255), ZONE].join('.')), 'NXDOMAIN aa soa'],
   ['a longer name', named([...longest(256), ZONE].join('.')), 'FORMERR'],
   ['the name above the zone', named('piko.test'), 'REFUSED'],
@@ -37,11 +37,11 @@ test.each([
   ['the challenge of an endpoint', named('_acme-challenge.shop.piko.test'), 'REFUSED'],
   ['a label with a dot', dnsQuery({ labels: ['_acme-challenge.piko', 'test'] }), 'REFUSED'],
   ['the root', dnsQuery({ labels: [] }), 'REFUSED'],
-  ['a transfer', dnsQuery({ type: TYPE.ixfr }), 'REFUSED'],
+  ['a zone transfer', dnsQuery({ type: TYPE.ixfr }), 'REFUSED'],
   ['an update', dnsQuery({ flags: 5 << 11 }), 'NOTIMP'],
   ['a response', dnsQuery({ flags: 0x8000 }), undefined],
-  ['less than a header', dnsQuery().subarray(0, 11), undefined],
-  ['half a question', dnsQuery().subarray(0, -1), 'FORMERR'],
+  ['a truncated header', dnsQuery().subarray(0, 11), undefined],
+  ['a truncated question', dnsQuery().subarray(0, -1), 'FORMERR'],
   ['two questions', replaced(dnsQuery(), 5, 2), 'FORMERR'],
   [
     'a pointer in the question',
@@ -50,13 +50,13 @@ test.each([
   ],
   ['two OPT records', dnsQuery({ additional: [edns(), edns()] }), 'FORMERR opt'],
   [
-    'half an option',
+    'a truncated option',
     dnsQuery({ additional: [edns({ data: Buffer.of(0, 9, 0, 1) })] }),
     'FORMERR opt',
   ],
   ['the largest query', padded(MESSAGE_BYTES_MAX), 'ok aa txt opt'],
   ['a larger query', padded(MESSAGE_BYTES_MAX + 1), 'FORMERR'],
-])('ChallengeZones: responds correctly to %s', (_, query, expected) => {
+])('ChallengeZones: returns the expected DNS response to %s', (_, query, expected) => {
   expect(ask(query)).toBe(expected)
 })
 
@@ -67,7 +67,7 @@ test('ChallengeZones: preserves the letter case of the question and disables cac
   expect(readResponse(response).records).toMatchObject([{ name: `${ZONE}.`, ttl: 0 }])
 })
 
-test('ChallengeZones: gives no negative answers before the records are synced', () => {
+test('ChallengeZones: sends no negative DNS responses until the challenge records are synced', () => {
   expect(ask(dnsQuery(), new ChallengeZones())).toBe('SERVFAIL')
 })
 
@@ -87,7 +87,8 @@ test.each([
   [22, [edns({ size: 4_096 })], 'udp', 0],
   [VALUES_MAX + 1, [edns({ size: 512 })], 'tcp', VALUES_MAX],
 ])(
-  'ChallengeZones: a response with %i values is truncated only if it does not fit (%#)',
+  'ChallengeZones: a response with %i TXT values is truncated only if it exceeds the size ' +
+    'limit (%#)',
   (count, additional, transport, sent) => {
     const zones = delegated(
       new ChallengeZones(),

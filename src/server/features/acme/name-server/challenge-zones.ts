@@ -20,14 +20,14 @@ const PREFIX = '_acme-challenge.'
 /** The placeholder mailbox in the SOA record. `piko doctor` uses it to recognize a Piko node. */
 const MAILBOX = 'nobody.invalid'
 /**
- * The SOA serial and the timers for secondary servers, which the zone never has. The last field is
- * TTL_SECONDS.
+ * The numeric fields of the SOA record: the serial, the timers for secondary servers (unused, as
+ * there are none), and the negative caching TTL, which equals TTL_SECONDS.
  */
 const SOA_NUMBERS = writeUint16s(0, 1, 0, 3_600, 0, 600, 0, 36_000, 0, 0)
 /**
- * Disables caching in resolvers, including negative caching (RFC 2308 §5). A wildcard and its base
- * name are validated at the same DNS name within a second, and each new attempt must see its new
- * value.
+ * A TTL of 0 disables caching in resolvers, including negative caching (RFC 2308 §5). A wildcard
+ * and its base domain are validated at the same DNS name within a second, and each validation must
+ * see the current TXT value.
  */
 const TTL_SECONDS = 0
 
@@ -54,14 +54,14 @@ const RCODE = {
  * records point to.
  */
 export interface Delegation {
-  /** Lowercase, without a trailing dot. */
+  /** The delegated domains, in lowercase and without a trailing dot. */
   readonly domains: readonly string[]
   readonly nameServer: string
 }
 
 /**
- * `truncated` is a UDP query over the rate limit. Its truncated response makes the client retry
- * over TCP (RFC 1035 §4.1.1).
+ * How a query arrived. `truncated` means a UDP query that exceeds the rate limit. It gets a
+ * truncated response, which makes the client retry over TCP (RFC 1035 §4.1.1).
  */
 export type Transport = 'tcp' | 'udp' | 'truncated'
 
@@ -97,7 +97,8 @@ interface QueryResult {
  */
 export class ChallengeZones {
   /**
-   * Undefined until the node has synced the cluster's records. Until then, queries get SERVFAIL.
+   * The zones being served. Undefined until the node has synced the cluster's records; until then,
+   * queries get SERVFAIL.
    */
   private zones: { readonly names: ReadonlySet<string>; readonly server: Buffer } | undefined
   private readonly values = new BoundedMap<string, { zone: string; text: string }>(VALUES_MAX)
@@ -131,7 +132,8 @@ export class ChallengeZones {
 
   private resolve({ question, name, options }: Query): QueryResult {
     const [option] = options
-    // RFC 6891 §6.1.1 to §6.1.3. Unknown options and flags are ignored.
+    // Validate the EDNS OPT record (RFC 6891 §6.1.1 to §6.1.3). Unknown options and flags are
+    // ignored.
     if (options.length > 1 || (option && option.name !== '.')) return { code: RCODE.malformed }
     if (option && ((option.ttl >>> 16) & 0xff) !== 0) return { code: RCODE.badVersion }
     if (question.length === 0 || (option && !hasWellFormedOptions(option.data))) {
@@ -145,8 +147,8 @@ export class ChallengeZones {
     const isTransfer = type === TYPE.axfr || type === TYPE.ixfr
     if (!this.zones.names.has(zone) || !isInternet || isTransfer) return { code: RCODE.refused }
 
-    // The zone name is a suffix of the question name. On the wire it is one byte longer than as a
-    // string.
+    // Find the zone name within the question name, for use as a compression pointer. The zone
+    // name's wire format is one byte longer than its string form.
     const ownerOffset = HEADER_BYTES + question.length - 4 - (zone.length + 1)
     const buildRecord = (kind: number, ...data: readonly Buffer[]): Buffer => {
       const fields = { type: kind, class: CLASS.internet, ttl: TTL_SECONDS }

@@ -32,7 +32,7 @@ async function answered(socket) {
   expect(String((await once(socket, 'data'))[0])).toMatch(/one$/)
 }
 
-test('NameServer: at the connection limit, evicts the oldest connection of the client with the most', async () => {
+test('NameServer: at the connection limit, evicts the oldest connection of the client with the most connections', async () => {
   const { dial, exceeded } = await start()
   const [quiet, oldest] = [await dial('127.0.0.2'), await dial()]
   await Promise.all(Array.from({ length: CONNECTIONS_MAX - 2 }, async () => dial()))

@@ -15,7 +15,10 @@ export const CONNECTIONS_MAX = 256
 export const CONNECTION_LIFETIME_MS = 10_000
 /** The maximum number of datagrams in the send queue. Further responses are dropped. */
 const SEND_QUEUE_MAX = 1_000
-/** Bind attempts for port 0, where the port assigned for TCP may already be in use for UDP. */
+/**
+ * The maximum number of bind attempts with port 0. The ephemeral port assigned for TCP may already
+ * be in use for UDP.
+ */
 const BIND_ATTEMPTS_MAX = 5
 
 const PORT_NAME = 'acme.dns'
@@ -39,7 +42,7 @@ export class NameServer {
   private readonly limits: QueryLimits
   private readonly server = createServer({ noDelay: true }, (socket) => this.accept(socket))
   private readonly datagramSockets: DatagramSocket[] = []
-  /** Maps each connection to its client's IP prefix, oldest connection first. */
+  /** Maps each TCP connection to its client's IP prefix, oldest connection first. */
   private readonly connections = new Map<Socket, string>()
 
   constructor(

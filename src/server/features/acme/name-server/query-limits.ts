@@ -17,8 +17,8 @@ export const QUERIES_PER_SECOND = 5_000
 export const CONNECTION_QUERIES_MAX = 32
 
 /**
- * Source ports that get no response. Port 0 is not a valid destination, and the other services
- * (echo, chargen and so on) reply to anything, which would start a packet loop.
+ * UDP source ports that get no response. Port 0 is not a valid destination. The rest belong to
+ * services such as echo and chargen, which reply to any packet and would cause a packet loop.
  */
 const IGNORED_SOURCE_PORTS: ReadonlySet<number> = new Set([0, 7, 13, 17, 19, 37])
 

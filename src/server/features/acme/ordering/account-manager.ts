@@ -18,18 +18,18 @@ const REPLACE_INTERVAL_MIN_MS = DAY_MS
 export interface Account {
   readonly getClient: AcmeClient
   /**
-   * A hash of the account key. Unlike the URL, it does not change if the key has to be registered
-   * again.
+   * The hash of the account key. It identifies the account even if the key is re-registered and
+   * gets a new account URL.
    */
   readonly id: string
 }
 
 /**
- * Manages the cluster's ACME account. All nodes share one account per directory.
+ * Manages the cluster's ACME account. All nodes share one account per directory URL.
  *
- * A key is stored only after the CA has registered it. A node that never reached the CA therefore
- * has no record that could win over the account in a restored backup. If several nodes register at
- * once, a compare-and-set picks one key for all of them.
+ * An account key is stored only after the CA has registered it. This prevents a node that never
+ * reached the CA from overwriting an account restored from a backup. If several nodes register at
+ * once, a compare-and-set decides which key they all use.
  */
 export class AccountManager {
   private readonly node: Pick<NodeServices, 'config' | 'records'>
@@ -43,9 +43,9 @@ export class AccountManager {
     | { readonly parts: readonly unknown[]; readonly getClient: AcmeClient }
     | undefined
   /**
-   * The key for the next account. It is reused until it has been stored, because a registration may
-   * have succeeded even though its response was lost, and some CAs accept an external account
-   * binding only once.
+   * The private key for the next account registration. Retries reuse this key until it has been
+   * stored: a registration may succeed even if its response is lost, and some CAs accept an
+   * external account binding only once.
    */
   private nextKey: string | undefined
 
@@ -59,8 +59,8 @@ export class AccountManager {
   }
 
   /**
-   * Returns a client for ARI and revocation requests, which need no account. Do not use it for
-   * orders.
+   * Returns an ACME client for renewal information (ARI) and revocation requests, which need no
+   * account. Do not use this client for orders.
    */
   async getClient(): Promise<AcmeClient> {
     return this.getClientForKey(this.stored?.key ?? (this.nextKey ??= newPrivateKey()))
@@ -77,7 +77,8 @@ export class AccountManager {
     const key = await this.getOrCreateKey(signal)
     try {
       const result = await task(await this.resolveAccount(key, signal))
-      // The client may have re-registered a key that the CA no longer knew. Store the new URL.
+      // If the CA no longer recognized the key, the client re-registered it. Store the new account
+      // URL.
       await this.resolveAccount(key, signal).catch(() => {})
       return result
     } catch (error) {
@@ -111,7 +112,10 @@ export class AccountManager {
     return this.node.records.get(ACCOUNT, this.recordKey)?.value
   }
 
-  /** Reads the cluster's latest account record. A no-op compare-and-set forces the fetch. */
+  /**
+   * Reads the latest account record from the cluster. A no-op compare-and-set first brings the
+   * local replica up to date.
+   */
   private async fetchLatest(): Promise<StoredAccount | undefined> {
     await this.node.records.compareAndSet(ACCOUNT, this.recordKey, () => undefined, 'best-effort')
     return this.stored
@@ -124,8 +128,8 @@ export class AccountManager {
   }
 
   /**
-   * Returns the account for a key. Fetches its URL from the CA once per client, and updates the
-   * record if the URL has changed.
+   * Returns the account for an account key. Fetches the account URL from the CA once per client,
+   * and updates the stored record if the URL has changed.
    */
   private async resolveAccount(key: string, signal: AbortSignal): Promise<Account> {
     const getClient = this.getClientForKey(key)
@@ -133,7 +137,7 @@ export class AccountManager {
     const { stored } = this
     if (stored?.key === key && stored.url !== url) {
       await this.compareAndSwap(key, { ...stored, url })
-      const reason = 'the CA no longer knew the previous account'
+      const reason = 'the CA no longer recognizes the previous account'
       if (stored.url !== undefined) this.logger.warn('acme account replaced', { url, reason })
     }
     return { getClient, id: sha256(key).toString('hex') }
@@ -149,7 +153,7 @@ export class AccountManager {
     const allowedAtMs = (current?.replacedMs ?? -Infinity) + REPLACE_INTERVAL_MIN_MS
     if (Date.now() < allowedAtMs) {
       const message =
-        'the replacement account is unusable too, and will be replaced after ' +
+        'the replacement ACME account is also unusable; it will be replaced after ' +
         formatTimestamp(allowedAtMs)
       throw new AcmeError('account', message, { cause })
     }
@@ -171,7 +175,8 @@ export class AccountManager {
   }
 
   /**
-   * Stores `value` unless another node has changed the key. Returns the account that is now stored.
+   * Stores `value` only if the stored account key still equals `expectedKey`. Returns the account
+   * that is stored afterwards.
    */
   private async compareAndSwap(
     expectedKey: string | undefined,

@@ -11,7 +11,7 @@ const issuedDaysAgo = (...days) => {
 
 test.each([
   [issuedDaysAgo(0, 1, 2, 8), []],
-  [issuedDaysAgo(0, 1, 2, 6), ['has got 4 certificates within 7 days']],
+  [issuedDaysAgo(0, 1, 2, 6), ['4 certificates have been issued for a.test in the last 7 days']],
   [{ ...issuedDaysAgo(0, 1, 2, 6), isRenewal: false }, []],
   [{ progress: { failedValidations: 3 } }, []],
   [{ progress: { failedValidations: 4 } }, ['4 validations of a.test have failed']],

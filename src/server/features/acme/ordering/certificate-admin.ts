@@ -19,7 +19,8 @@ import type { OrderPlan, PlannedName } from './order-plan.ts'
 import { getRecentIssuanceTimes, isBackingOff } from './schedule.ts'
 
 /**
- * The timeout for a CA request that an operator is waiting for. CLI commands time out after 15 s.
+ * The timeout for CA requests made on behalf of an admin API call. Shorter than the CLI's 15 s
+ * timeout.
  */
 const CA_TIMEOUT_MS = 12_000
 
@@ -34,8 +35,9 @@ interface CertificateAdminDeps extends Pick<NodeServices, 'config' | 'records'> 
 }
 
 /**
- * The admin actions for automatic certificates, available on any node. A renewal is only written to
- * the records, and the lease holder places the order. The other actions call the CA directly.
+ * The admin actions for automatic certificates, available on any node. A renewal request is stored
+ * as a record, and the node that holds the ordering lease then places the order. Revocation and
+ * account replacement call the CA directly.
  */
 export class CertificateAdmin {
   private readonly deps: CertificateAdminDeps
@@ -116,13 +118,13 @@ export function* getRateLimitWarnings(planned: PlannedName, nowMs: number): Gene
   const { name, certificate, isRenewal, progress, deferral } = planned
   const { isLimited = false, retryMs = 0, error, failedValidations = 0 } = progress ?? {}
   if (isLimited && retryMs > nowMs) {
-    yield `the CA has asked Piko to wait until ${formatTimestamp(retryMs)}: ${error}`
+    yield `the CA is rate-limiting orders until ${formatTimestamp(retryMs)}: ${error}`
   }
   const issueCount = isRenewal ? getRecentIssuanceTimes(certificate, nowMs).length : 0
   if (issueCount >= WEEKLY_CERTIFICATES_MAX - 1) {
     yield (
-      `${name} has been issued ${issueCount} certificates within 7 days; Let's Encrypt allows ` +
-        `${WEEKLY_CERTIFICATES_MAX}, and then one every 34 hours`
+      `${issueCount} certificates have been issued for ${name} in the last 7 days; Let's ` +
+        `Encrypt allows ${WEEKLY_CERTIFICATES_MAX}, and then one every 34 hours`
     )
   }
   if (failedValidations >= FAILED_VALIDATIONS_MAX - 1) {
@@ -133,8 +135,8 @@ export function* getRateLimitWarnings(planned: PlannedName, nowMs: number): Gene
   }
   if (deferral !== undefined) {
     yield (
-      `the name was deferred: ${deferral.reason}. Let's Encrypt allows a domain 50 new ` +
-        'certificates within 7 days'
+      `the order was deferred: ${deferral.reason}. Let's Encrypt allows 50 new certificates ` +
+        'per domain every 7 days'
     )
   }
 }

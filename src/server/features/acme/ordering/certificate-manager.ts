@@ -22,23 +22,23 @@ import { getChallengeTypes, createNameSources } from './wanted-names.ts'
 
 const TICK_MS = 250
 /**
- * The delay until the next plan, as a multiple of the time the last one took to compute. This caps
- * planning at 2 % of the time.
+ * The delay before the order plan is recomputed, as a multiple of the last computation's duration.
+ * This limits planning to 2 % of wall-clock time.
  */
 const PLAN_DELAY_FACTOR = 50
-/** The maximum number of concurrent jobs per lane. */
+/** The maximum number of concurrent jobs in each job category. */
 const JOBS_MAX = 4
 /**
- * The backoff after failing to write a name's records, or after finding that a newer node uses a
- * different directory.
+ * The retry delay after an order's state could not be saved, or after this node found that a newer
+ * node uses a different ACME directory.
  */
 const BACKOFF_MS = 10_000
 /** Identical warnings are logged at most once per interval. */
 const WARNING_INTERVAL_MS = 3_600_000
 
 /**
- * A class of jobs with its own concurrency limit, so that a flood of new endpoints never delays a
- * renewal. Names from the configuration always use the `renewals` lane.
+ * A job category with its own concurrency limit, so that a flood of new endpoints never delays a
+ * renewal. Host names from the configuration always use the `renewals` category.
  */
 type Lane = 'renewals' | 'new' | 'renewal-info'
 
@@ -48,15 +48,15 @@ interface Job {
 }
 
 /**
- * Orders and renews the cluster's certificates. It runs on every node with `tls.acme`. Each node
- * computes the plan independently, and the node that acquires the lease runs the jobs that are due.
+ * Orders and renews the cluster's certificates. Runs on every node with `tls.acme`. Each node
+ * computes the order plan independently, and the node that acquires the lease runs the jobs that
+ * are due.
  *
  *     settings, endpoints, records ─▶ OrderPlan ─▶ OrderLease ─▶ OrderRunner ─▶ records
  *
- * The manager holds no state that another node would need: the state of each order is in the
- * records. When the node stops or loses the lease, its jobs are aborted and the next lease holder
- * resumes them. While jobs wait for a slow CA, the node keeps renewing the lease and existing
- * certificates stay in use.
+ * All order state is kept in the replicated records. When the node stops or loses the lease, its
+ * jobs are aborted and the next lease holder resumes them. While jobs wait for a slow CA, the node
+ * keeps renewing the lease and existing certificates stay in use.
  */
 export class CertificateManager {
   readonly adminActions: CertificateAdmin
@@ -65,13 +65,16 @@ export class CertificateManager {
   private readonly logger: Logger
   private readonly lease: OrderLease
   private readonly orders: OrderRunner
-  /** Maps each name with a running job to the job's lane. */
+  /** Maps the host name of each running job to the job's category. */
   private readonly running = new Map<string, Lane>()
-  /** The names that are currently backing off for BACKOFF_MS. */
+  /**
+   * The host names that are skipped for BACKOFF_MS because their order state could not be saved.
+   */
   private readonly backingOff = new Set<string>()
   /**
-   * Maps each name to the settings hash of this node's last attempt. Changed settings skip the
-   * backoff only once, so that nodes with different settings do not retry in turns forever.
+   * Maps each host name to the hash of the settings used for this node's last order attempt. A
+   * settings change bypasses the retry backoff only once. Otherwise, two nodes with different
+   * settings would keep triggering each other's retries.
    */
   private readonly lastSettingsHashes = new BoundedMap<string, string>(NAMES_MAX)
   private readonly warningFilter = new RepeatFilter(WARNING_INTERVAL_MS, 1_000)
@@ -99,7 +102,7 @@ export class CertificateManager {
   async run(): Promise<void> {
     while (!this.isStopped) {
       await this.tick().catch((error: unknown) => {
-        this.warn('no certificates are ordered', { reason: describeError(error) })
+        this.warn('certificate ordering failed', { reason: describeError(error) })
       })
       await SYSTEM_TIMERS.wait(TICK_MS)
     }
@@ -113,8 +116,8 @@ export class CertificateManager {
   }
 
   private async tick(): Promise<void> {
-    // A node announces its proxy address once its ports are open. Until then it cannot answer
-    // challenges.
+    // Wait until this node's ports are open, because it cannot answer challenges before then. The
+    // proxy address is empty until that point.
     if (this.node.table.localNode.proxyAddress === '') return undefined
     if (this.running.size > 0) await this.lease.hold()
     if (performance.now() < this.nextPlanMs) return undefined
@@ -127,9 +130,9 @@ export class CertificateManager {
   }
 
   /**
-   * Whether it is safe for this node to run the job. A node that is not synced or is isolated might
-   * order certificates that already exist. It still renews a certificate in the last sixth of its
-   * lifetime, because the other nodes may never come back.
+   * Whether it is safe for this node to run the job. An unsynced or partitioned node might order
+   * certificates that already exist. Such a node still renews certificates in the last sixth of
+   * their lifetime, because its peers may never come back.
    */
   private isSafeToRun({ planned: { isRenewal, certificate } }: Job): boolean {
     if (!this.primary.isUnsynced() && !this.primary.isIsolated()) return true
@@ -156,15 +159,18 @@ export class CertificateManager {
     }
     return [...plan.names.values()].flatMap((planned) => {
       const { name, deferral } = planned
-      // A name must appear in two consecutive plans. Gossip may announce an endpoint shortly before
-      // announcing that it uses TLS passthrough and needs no certificate.
+      // Order only host names that appear in two consecutive plans. Gossip may announce an endpoint
+      // shortly before announcing that it uses TLS passthrough and needs no certificate.
       if (previousPlan?.names.has(name) !== true || deferral !== undefined) return []
       const lane = findDueLane(planned, nowMs, hasNewSettings(planned))
       return lane && !this.running.has(name) && !this.backingOff.has(name) ? { planned, lane } : []
     })
   }
 
-  /** Starts a job unless its lane is full. A skipped job is picked up again by the next plan. */
+  /**
+   * Starts a job unless its category is at the concurrency limit. A skipped job is retried with the
+   * next order plan.
+   */
   private startJob({ planned, lane }: Job, signal: AbortSignal): void {
     const { name } = planned
     if ([...this.running.values()].filter((other) => other === lane).length >= JOBS_MAX) return
@@ -183,7 +189,7 @@ export class CertificateManager {
     )
       .catch((error: unknown) => {
         if (signal.aborted) return
-        this.warn('certificate order state not saved', { name, reason: describeError(error) })
+        this.warn('failed to save the certificate order state', { name, reason: describeError(error) })
         this.backingOff.add(name)
         SYSTEM_TIMERS.after(BACKOFF_MS, () => this.backingOff.delete(name))
       })
@@ -191,9 +197,9 @@ export class CertificateManager {
   }
 
   /**
-   * Whether the newest node with `tls.acme` started after this one and uses a different directory.
-   * If so, this node leaves ordering to that node. Otherwise, during a rolling change of CA, old
-   * and new nodes would keep replacing each other's certificates.
+   * Whether a newer node has taken over ordering: the most recently started node with `tls.acme`
+   * uses a different ACME directory. Without this check, old and new nodes would keep replacing
+   * each other's certificates during a rolling change of CA.
    */
   private async isSuperseded(): Promise<boolean> {
     const { calls, config } = this.node
@@ -202,7 +208,7 @@ export class CertificateManager {
       const directory = await calls.call(id, DIRECTORY, null).catch(() => '')
       if (directory === '') continue
       if (directory === config.acme.directory) return false
-      this.warn('a newer node has another acme.directory, and orders the certificates', {
+      this.warn('not ordering certificates, because a newer node uses a different acme.directory', {
         'node-id': id,
       })
       this.nextPlanMs = performance.now() + BACKOFF_MS
@@ -215,7 +221,7 @@ export class CertificateManager {
   private logUnordered({ names, ineligibleWildcards }: OrderPlan): void {
     const [host] = ineligibleWildcards
     if (host !== undefined) {
-      this.warn('a wildcard host gets a certificate only with acme.dns', { host })
+      this.warn('a certificate for a wildcard host requires acme.dns', { host })
     }
     for (const { name, deferral } of names.values()) {
       if (deferral === undefined || !this.warningFilter.isNew(deferral.reason, performance.now()))
@@ -230,7 +236,7 @@ export class CertificateManager {
   }
 }
 
-/** Returns the lane of the job that is due for a name, or undefined if none is due. */
+/** Returns the category of the job that is due for a host name, or undefined if no job is due. */
 function findDueLane(
   planned: PlannedName,
   nowMs: number,

@@ -83,14 +83,14 @@ test.each([
 test.each([
   ['a day', undefined, DAY_MS],
   ['half of the time that the certificate has left', lasting(20 * HOUR_MS), 10 * HOUR_MS],
-])('toFailureUpdate: an order stuck in processing is kept for %s', (_, certificate, keptMs) => {
+])('toFailureUpdate: an ACME order stuck in "processing" is kept for %s', (_, certificate, keptMs) => {
   const begun = { orderUrl: 'u', orderKey: 'k', orderedMs: 0 }
   const all = attempts([failure('timeout')], { untilMs: 2 * DAY_MS, certificate, begun })
   const dropped = all.find(({ orderKey }) => orderKey === undefined)
   expect(dropped).toBe(all.find(({ nowMs }) => nowMs >= keptMs))
 })
 
-test('toFailureUpdate: a single failure after a long downtime does not drop the order', () => {
+test('toFailureUpdate: a single failure after a long downtime does not discard the ACME order', () => {
   const begun = { orderUrl: 'u', orderKey: 'k', orderedMs: 0 }
   const late = { fromMs: 3 * DAY_MS, untilMs: 3 * DAY_MS + 1, begun }
   expect(attempts([failure('network')], late)).toMatchObject([{ orderKey: 'k' }])
@@ -109,7 +109,7 @@ test('toAriFailureUpdate: retries transient errors four times with backoff, and 
   expect(toAriFailureUpdate(FRESH, failure('refused', { status: 404 }), 0).askMs).toBe(6 * HOUR_MS)
 })
 
-test('progressAfterIssue: counts consecutive urgent renewals and resets after a normal one', () => {
+test('progressAfterIssue: counts consecutive urgent renewals and resets the count after a normal renewal', () => {
   const after = (facts) => progressAfterIssue({ ...FRESH, ...facts }, lasting(1)).urgentRenewals
   expect([after({ urgentRenewals: 2, urgentMs: 1 }), after({ urgentRenewals: 2 })]).toEqual([
     3,

@@ -1,4 +1,5 @@
-// Computes how a failure updates a name's order progress and backoff. No clock and no I/O.
+// Computes the retry backoff and the new order state after a failed certificate order. Pure
+// functions: no clock and no I/O.
 
 import { exponentialDelayMs } from '../../../../std/backoff.ts'
 import { DAY_MS } from '../../../../std/duration.ts'
@@ -18,18 +19,22 @@ export const ORDER_FAILURES_MAX = 3
 const FINALIZED_ORDER_TTL_MS = DAY_MS
 
 /**
- * How long to wait before polling again if the CA gave no renewal information (RFC 9773 §4.3.3).
+ * The polling interval for ACME Renewal Information (ARI) when the CA provided none (RFC 9773
+ * §4.3.3).
  */
 export const ARI_POLL_INTERVAL_MS = DAY_MS / 4
 /** The backoff and retry limit for transient ARI errors. */
 const ARI_RETRY = { minMs: 60_000, factor: 3, count: 4 } as const
 
 interface FailureClass {
-  /** The failure counts against a CA rate limit: a failed validation or a wasted certificate. */
+  /**
+   * Whether the failure counts against a CA rate limit, as a failed validation or an issued but
+   * unusable certificate does.
+   */
   readonly isValidation?: true
-  /** A different challenge type may succeed. */
+  /** Whether the failure is specific to the challenge type, so that another type may succeed. */
   readonly blamesChallenge?: true
-  /** Resuming the order would fail in the same way. */
+  /** Whether the failure is specific to the order, so that resuming the order would fail again. */
   readonly blamesOrder?: true
 }
 
@@ -45,7 +50,7 @@ const FAILURE_CLASSES = {
   certificate: { isValidation: true, blamesOrder: true },
 } as const satisfies Record<AcmeErrorCode, FailureClass>
 
-/** A progress update that clears all order fields. */
+/** A partial OrderProgress that clears all fields of the current order. */
 export const NO_ORDER = {
   orderUrl: undefined,
   orderKey: undefined,
@@ -57,7 +62,8 @@ export const NO_ORDER = {
 type StatusWithProgress = NameStatus & { readonly progress: OrderProgress }
 
 /**
- * Returns the progress update after a failed attempt. `nextType` is the next challenge type to try.
+ * Returns the changes to the stored order state after a failed attempt. `nextType` is the next
+ * challenge type to try.
  */
 export function toFailureUpdate(
   status: StatusWithProgress,
@@ -68,8 +74,8 @@ export function toFailureUpdate(
   const { isValidation = false, blamesChallenge, blamesOrder = false } = classifyFailure(acmeError)
   const { isRateLimit = false, retryAfterMs = 0 } = acmeError ?? {}
   const backoffMs = retryDelayMs(status, { isValidation, nowMs })
-  // An outage may end sooner than its Retry-After says, so cap that at an hour. A rate limit will
-  // not.
+  // Cap Retry-After at an hour for an outage, which may end early. For a rate limit, honour it for
+  // up to a week.
   const requestedMs = Math.min(retryAfterMs, isRateLimit ? WEEK_MS : HOUR_MS)
   return {
     ...toOrderUpdate(status, blamesOrder, nowMs),
@@ -91,11 +97,12 @@ function classifyFailure(acmeError: AcmeError | undefined): FailureClass {
 }
 
 /**
- * Decides whether to keep a failing order. Only the CA knows whether an order is finalized, because
- * the response to the finalize request may have been lost. So the order is marked rather than
- * dropped: the next attempt fetches its status and keeps it if it is finalized. Only an old order
- * is dropped without that check. Otherwise an order that is stuck in `processing`, or cannot be
- * fetched or downloaded, would block its name forever.
+ * Decides whether to keep a failing order. If the response to the finalize request was lost, only
+ * the CA knows whether the order is finalized. The order is therefore kept with a failure count,
+ * and the next attempt checks its status at the CA.
+ *
+ * An old order is dropped without that check. Otherwise, an order that is stuck in `processing` or
+ * cannot be downloaded would block its host name forever.
  */
 function toOrderUpdate(
   { progress, certificate, isRenewal }: StatusWithProgress,
@@ -105,13 +112,14 @@ function toOrderUpdate(
   const { orderUrl, orderedMs = nowMs, orderFailures: previousFailures = 0 } = progress
   if (orderUrl === undefined) return NO_ORDER
   const orderFailures = Math.max(previousFailures + 1, isOrderBroken ? ORDER_FAILURES_MAX : 0)
-  // For a renewal, leave half of the certificate's remaining validity for further orders.
+  // For a renewal, give up on the order after half of the certificate's remaining validity, which
+  // leaves time for a new order.
   const remainingMs = certificate && isRenewal ? certificate.notAfterMs - orderedMs : Infinity
   const isOld = nowMs - orderedMs >= Math.min(FINALIZED_ORDER_TTL_MS, remainingMs / 2)
   return isOld && previousFailures >= ORDER_FAILURES_MAX ? NO_ORDER : { orderedMs, orderFailures }
 }
 
-/** Returns the progress update after a failed ARI request (RFC 9773 §4.3.3). */
+/** Returns the changes to the stored order state after a failed ARI request (RFC 9773 §4.3.3). */
 export function toAriFailureUpdate(
   { askFailures = 0 }: OrderProgress,
   error: unknown,

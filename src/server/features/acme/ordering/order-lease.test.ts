@@ -8,7 +8,7 @@ function leaseOf(lease) {
   return new OrderLease({ lease }, 'n1', SYSTEM_TIMERS)
 }
 
-test('OrderLease: a term continues while it is renewed, and ends before expiry if the backend is unreachable', async () => {
+test('OrderLease: the lease is held while renewals succeed, and is given up before it expires if the backend is unreachable', async () => {
   const backend = vi.fn(async () => true)
   const lease = leaseOf(backend)
   const signal = await lease.hold()
@@ -24,7 +24,7 @@ test('OrderLease: a term continues while it is renewed, and ends before expiry i
   expect(signal.aborted).toBe(true)
 })
 
-test('OrderLease: a term ends when another node holds the lease', async () => {
+test('OrderLease: the local lease term ends when another node acquires the lease', async () => {
   const lease = leaseOf(vi.fn().mockResolvedValueOnce(true).mockResolvedValue(false))
   const signal = await lease.hold()
   vi.advanceTimersByTime(LEASE_TTL_MS / 2)

@@ -5,25 +5,26 @@ const LEASE_NAME = 'acme'
 
 /** The lease TTL. After a crash, ordering pauses for up to this long. */
 export const LEASE_TTL_MS = 10_000
-/** The minimum interval between lease requests. `hold` returns the last result in between. */
+/** The minimum interval between lease renewals. More frequent calls return the cached result. */
 const RENEW_INTERVAL_MS = 2_000
 /** The holder steps down this long before the lease expires, in case its timer fires late. */
 const MARGIN_MS = 1_000
 
 /**
- * The lease that lets one node order certificates for the cluster. A node holds it only while it
- * has work, so an idle cluster writes nothing. The holder must keep calling `hold` to renew it.
+ * The lease that lets one node order certificates for the cluster. A node holds the lease only
+ * while it has work, so an idle cluster writes nothing. The holder must keep calling
+ * `acquireOrRenew`.
  *
  * A term is an uninterrupted period during which this node holds the lease. Each term has an
- * AbortSignal, which aborts when the node releases the lease, finds that another node holds it, or
- * fails to renew it in time. The renewal deadline is measured on the local clock from before the
- * request was sent, so the signal aborts before another node can acquire the lease, even if the
- * record backend is unreachable. A crashed node's lease simply expires.
+ * AbortSignal, which aborts when the node releases the lease, loses it to another node, or fails to
+ * renew it in time. The renewal deadline is measured on the local clock, starting before the
+ * request is sent. The signal therefore aborts before another node can acquire the lease, even if
+ * the record backend is unreachable. A crashed node's lease simply expires.
  *
  * The lease provides no fencing. A request that is already in flight may take effect after the term
  * ends, as may the work of a process that stalls for longer than MARGIN_MS. Without a database,
- * each side of a network partition grants its own lease. A name may then be ordered twice, which
- * counts against the CA's rate limits, but both certificates are valid.
+ * each side of a network partition grants its own lease. A certificate may then be ordered twice,
+ * which counts against the CA's rate limits, but both certificates are valid.
  */
 export class OrderLease {
   private readonly records: Pick<RecordStore, 'lease'>

@@ -94,13 +94,13 @@ test('OrderPlan: collects names from the configuration, claimed hosts and online
   ])
 })
 
-test('OrderPlan: a wildcard covers endpoint names, and certificate files take precedence over both', () => {
+test('OrderPlan: a wildcard certificate replaces per-endpoint certificates, and nothing is ordered for hosts with certificate files', () => {
   expect(names({ ...SCENE, allowsWildcards: true, files: ['*.shop.test', 'agents.test'] })).toEqual(
     ['*.acme.test', '*.piko.test', '*.preview.test', 'www.customer.test'],
   )
 })
 
-test('OrderPlan: a domain that is not delegated keeps getting per-name certificates', () => {
+test('OrderPlan: a domain without DNS delegation keeps getting one certificate per hostname', () => {
   const found = names({ ...SCENE, flags: ['--acme.dns.bind-addr=:53'] })
   expect(found.filter((name) => /piko|acme/.test(name))).toEqual(['*.piko.test', 'wiki.acme.test'])
   const flags = ['--acme.dns.bind-addr=:53', '--acme.dns.domains=ACME.test.,piko.test']
@@ -118,7 +118,7 @@ test.each([
   ['fails with 16 days left', { failures: 9 }, aged(74), []],
   ['fails with 15 days left', { failures: 9 }, aged(75), ['shop.piko.test']],
 ])(
-  'OrderPlan: decides whether to fall back to per-name certificates when the wildcard %s',
+  'OrderPlan: falls back to per-hostname certificates only if needed when the wildcard %s',
   (_, facts, certificate, single) => {
     const certificates = certificate && { '*.piko.test': certificate }
     const replacesMs = certificate?.notAfterMs ?? 0
@@ -128,7 +128,7 @@ test.each([
   },
 )
 
-test('OrderPlan: shows ineligible names, but alerts only on those that once had a certificate', () => {
+test('OrderPlan: lists hostnames that cannot get a certificate, but alerts only on those that previously had a certificate', () => {
   const scene = {
     yaml: "proxy: {hosts: [{host: '*.all.test', endpoint: a}]}",
     online: ['my_app', '-a', 'no.host'],
@@ -191,7 +191,7 @@ test('OrderPlan: includes the login host even though it has no endpoint', () => 
   expect(names({ flags, allowsWildcards: true })).toEqual(['*.piko.test'])
 })
 
-test('OrderPlan: configured names use the budget first, and neither they nor renewals are deferred', () => {
+test('OrderPlan: configured hostnames count first against the CA rate limit, and neither they nor renewals are deferred', () => {
   const scene = {
     yaml: 'proxy: {hosts: [{host: www.piko.test, endpoint: a}]}',
     online: ['a', 'b', 'old'],
@@ -208,7 +208,7 @@ test('OrderPlan: configured names use the budget first, and neither they nor ren
   expect(within(0)).toEqual({ ...sure, 'a.piko.test': 'deferred' })
 })
 
-test('OrderPlan: a tenant gets half of the budget of a shared domain', () => {
+test("OrderPlan: a tenant may use half of a shared domain's certificate rate limit", () => {
   const tenants = ['x', 'y'].map((id) => ({ id, domains: [`${id}.piko.test`] }))
   const online = ['x/a', 'x/b', 'x/c', 'y/a']
   expect(plan({ flags: ['--acme.weekly-budget=4'], tenants, online })).toMatchObject({
@@ -221,7 +221,7 @@ test('OrderPlan: a tenant gets half of the budget of a shared domain', () => {
 test.each([
   [FAILING_NAMES_MAX - 1, 'pending'],
   [FAILING_NAMES_MAX, 'deferred'],
-])("OrderPlan: with %i failing claimed hosts, the tenant's next name is %s", (count, state) => {
+])("OrderPlan: when orders fail for %i of a tenant's claimed hosts, its next hostname is %s", (count, state) => {
   const failing = Array.from({ length: count }, (_, i) => `made-up-${i}.test`)
   const claims = [...failing, 'next.test'].map((host) => [hostKey(host), keyOf('x/a')])
   const keys = { ...Object.fromEntries(claims), [hostKey('other.test')]: keyOf('y/a') }
@@ -235,13 +235,25 @@ test('registeredDomain: recognizes common two-label public suffixes', () => {
 })
 
 test.each([
-  ['in the last third without advice', {}, 60],
-  ['as advised', { renewMs: NOW_MS + 10 * DAY_MS }, 10],
-  ['not at once, if the window lasts', { renewMs: 0, urgentMs: NOW_MS + DAY_MS / 2 }, 0.25],
-  ['at once, if the window is over', { renewMs: 0, urgentMs: 1 }, 0],
-  ['later, the third time in a row', { renewMs: 0, urgentMs: 1, urgentRenewals: 2 }, 1 / 24],
-  ['four times a day at most, in the end', { renewMs: 0, urgentMs: 1, urgentRenewals: 3 }, 0.25],
-  ['before its end, whatever the advice', { renewMs: NOW_MS + 100 * DAY_MS }, 75],
+  ['in the last third of its lifetime without ARI', {}, 60],
+  ['when ARI suggests', { renewMs: NOW_MS + 10 * DAY_MS }, 10],
+  [
+    'after a delay, if the renewal window is still open',
+    { renewMs: 0, urgentMs: NOW_MS + DAY_MS / 2 },
+    0.25,
+  ],
+  ['immediately, if the renewal window has passed', { renewMs: 0, urgentMs: 1 }, 0],
+  [
+    'after an hour, on the third urgent renewal in a row',
+    { renewMs: 0, urgentMs: 1, urgentRenewals: 2 },
+    1 / 24,
+  ],
+  [
+    'at most four times a day after repeated urgent renewals',
+    { renewMs: 0, urgentMs: 1, urgentRenewals: 3 },
+    0.25,
+  ],
+  ['before it expires, whatever ARI suggests', { renewMs: NOW_MS + 100 * DAY_MS }, 75],
   ['after the delay that follows a failure', { retryMs: NOW_MS + 70 * DAY_MS }, 70],
   [
     'on time, although its finished order is still saved',
@@ -259,17 +271,20 @@ test('getOrderDueMs: a certificate valid for less than 10 days is renewed at hal
 })
 
 test.each([
-  [['--proxy.tls.acme'], 'needs state_dir or state_url'],
-  [[...FLAGS, '--cluster.join=127.0.0.1:1'], 'needs cluster.secret'],
-  [[...FLAGS, '--acme.challenges=dns-01'], 'dns-01 needs dns.bind_addr'],
-  [[...FLAGS, '--acme.dns.bind-addr=:53', '--acme.dns.hook=/bin/true'], 'bind_addr cannot be'],
+  [['--proxy.tls.acme'], 'requires state_dir or state_url'],
+  [[...FLAGS, '--cluster.join=127.0.0.1:1'], 'requires cluster.secret'],
+  [[...FLAGS, '--acme.challenges=dns-01'], 'dns-01 challenge requires dns.bind_addr'],
+  [[...FLAGS, '--acme.dns.bind-addr=:53', '--acme.dns.hook=/bin/true'], '"bind_addr" cannot be'],
   [[...FLAGS, '--acme.dns.bind-addr=:8000'], 'cannot both listen on port 8000'],
-  [[...FLAGS, '--acme.dns.bind-addr=:53', '--acme.dns.domains=*.a.test'], 'is not a domain'],
-  [[...FLAGS, '--acme.dns.bind-addr=:53', '--acme.dns.name-server=10.0.0.1'], 'is not a domain'],
-  [[...FLAGS, '--acme.dns.domains=a.test'], 'need bind_addr'],
-  [['--acme.dns.bind-addr=:53'], 'needs acme.dns.domains'],
-  [[...FLAGS, '--acme.external-account.key-id=a'], 'missing hmac key'],
-  [[...FLAGS, '--acme.email=a@b.test,c@d.test'], 'not one mail address'],
+  [[...FLAGS, '--acme.dns.bind-addr=:53', '--acme.dns.domains=*.a.test'], 'is not a valid domain'],
+  [
+    [...FLAGS, '--acme.dns.bind-addr=:53', '--acme.dns.name-server=10.0.0.1'],
+    'is not a valid domain',
+  ],
+  [[...FLAGS, '--acme.dns.domains=a.test'], 'require "bind_addr"'],
+  [['--acme.dns.bind-addr=:53'], 'requires acme.dns.domains'],
+  [[...FLAGS, '--acme.external-account.key-id=a'], '"hmac_key" is required'],
+  [[...FLAGS, '--acme.email=a@b.test,c@d.test'], 'must be a single email address'],
 ])('acme: rejects the settings %j', (argv, text) => {
   expect(() => load(argv)).toThrow(text)
 })

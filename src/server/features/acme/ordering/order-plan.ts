@@ -14,24 +14,26 @@ import {
 import { registeredDomain, WeeklyBudget, type Deferral } from './weekly-budget.ts'
 
 /**
- * How many failures of a name's first order go unreported, so that every challenge type gets tried.
+ * How many times a host name's first order may fail before a problem is reported. This gives every
+ * challenge type a chance.
  */
 const FIRST_ORDER_FAILURES_MAX = 2
 
-const REMEDY = 'fix the cause, which piko status certificates shows for each name'
+const REMEDY = 'run piko status certificates to see the error for each host name, and fix its cause'
 
 export interface PlannedName extends PortName, NameStatus {
-  /** Set if the name is new and the weekly budget has no room for it yet. */
+  /** Set if the host name's first order is deferred by the weekly certificate budget. */
   readonly deferral?: Deferral | undefined
 }
 
 /**
- * A snapshot of all names that need a certificate, each with its status and, for new names, the
- * weekly budget's decision. It is derived from the configuration, the endpoints and the records,
- * and writes nothing. A name is only charged to the budget once its job saves progress.
+ * A snapshot of all host names that need a certificate, with their order status and whether the
+ * weekly certificate budget defers them. The plan is derived from the configuration, the endpoints
+ * and the records, and has no side effects. A host name only counts against the budget once its
+ * order state has been saved.
  */
 export class OrderPlan {
-  /** Names from the configuration come first. */
+  /** The host names that need a certificate. Names from the configuration come first. */
   readonly names = new Map<string, PlannedName>()
   /** The wildcard hosts for which no certificate can be ordered. */
   readonly ineligibleWildcards: readonly string[]
@@ -55,7 +57,10 @@ export class OrderPlan {
       this.names.set(entry.name, { ...entry, deferral: budget.admit(entry) })
   }
 
-  /** Builds the admin API's list: the wanted names, plus certificates that are no longer needed. */
+  /**
+   * Builds the certificate list for the admin API: all host names that need a certificate, plus
+   * certificates that are no longer needed.
+   */
   toDocuments(): CertificateDocument[] {
     const unneeded = this.sources.records
       .list(CERTIFICATE)
@@ -88,9 +93,9 @@ export class OrderPlan {
   }
 
   /**
-   * Returns the names that clients need, for the node's certificate list. An ineligible name is
-   * included only if it once had a certificate, so that a listener cannot trigger an alert just by
-   * its choice of name.
+   * Returns the entries for the node's certificate monitoring. An ineligible host name is included
+   * only if it once had a certificate. Otherwise a listener could trigger an alert just by choosing
+   * an invalid name.
    */
   listed(): ListedCertificate[] {
     const planned = Array.from(this.names.values(), (entry) => {
@@ -127,7 +132,10 @@ export class OrderPlan {
   }
 }
 
-/** Builds the weekly budget from the names that are already charged to it in the records. */
+/**
+ * Builds the weekly certificate budget and fills in its current usage from the stored order
+ * records.
+ */
 export function loadBudget(sources: NameSources, nowMs: number): WeeklyBudget {
   const { config, records, tenants } = sources
   const progressRecords = records.list(PROGRESS)
@@ -143,7 +151,9 @@ export function loadBudget(sources: NameSources, nowMs: number): WeeklyBudget {
   return budget
 }
 
-/** Returns a predicate for whether several tenants have names under a registered domain. */
+/**
+ * Returns a function that checks whether a registered domain (eTLD+1) is shared by several tenants.
+ */
 function createSharedDomainCheck(
   tenants: ReturnType<NameSources['tenants']['all']>,
   publicUrl: string,
@@ -167,8 +177,8 @@ function getState({ isRenewal, progress, deferral, revokedMs }: PlannedName): Ce
 }
 
 /**
- * Returns the certificate's validity period. A certificate record expires with the certificate, but
- * the renewal's progress record still has the expiry time.
+ * Returns the certificate's validity period. After expiry the certificate record is gone, so the
+ * expiry time is taken from the order state.
  */
 function getValidity({ certificate, progress }: NameStatus): Validity | undefined {
   if (certificate) return { startsMs: certificate.notBeforeMs, expiresMs: certificate.notAfterMs }

@@ -38,24 +38,28 @@ interface OrderSettings {
   readonly settings: string
 }
 
-/** The state of one host name during one job. `signal` aborts when this node loses the lease. */
+/**
+ * The state of one order attempt for a host name. `signal` aborts when this node loses the ordering
+ * lease.
+ */
 interface Attempt extends WantedName, NameStatus {
   progress: OrderProgress
   readonly signal: AbortSignal
 }
 
 /**
- * Runs the per-name jobs: orders, and requests for renewal information (ARI). Each step is saved in
- * the records before the next one starts:
+ * Runs certificate orders and renewal information (ARI) requests, one host name per job. Each step
+ * is saved in the records before the next one starts:
  *
  *     admitted to the budget ─▶ order URL and key ─┬─▶ certificate ─▶ renewal information
  *                                                  └─▶ error and next retry time
  *
  * Any node can therefore take over after a crash. If the order URL was saved, the next node resumes
- * that order, and downloads the certificate if it has been issued in the meantime. Otherwise it
- * places a new order. The lost order was never finalized, so no certificate is issued twice.
+ * that order, and downloads the certificate if it has been issued in the meantime. Otherwise the
+ * next node places a new order. The lost order was never finalized, so no certificate is issued
+ * twice.
  *
- * CA and challenge failures are saved together with the next retry time, and do not reject. The
+ * CA and challenge failures are saved together with the next retry time, and are not thrown. The
  * methods reject only if the records cannot be read or written, or if the signal aborts.
  */
 export class OrderRunner {
@@ -70,7 +74,7 @@ export class OrderRunner {
     this.logger = logger
     this.accounts = new AccountManager(node, logger)
     this.dnsSolver = createDnsSolver(node.config.acme.dns, (error) => {
-      logger.warn('DNS challenge record not removed', { reason: describeError(error) })
+      logger.warn('failed to remove the DNS challenge record', { reason: describeError(error) })
     })
   }
 
@@ -203,12 +207,13 @@ export class OrderRunner {
     this.logger.info('certificate issued', { name, expires })
     const { preferredChain } = this.node.config.acme
     if (preferredChain !== '' && !getRootNames(chain).includes(preferredChain)) {
-      this.logger.warn('the CA does not offer acme.preferred_chain', { name })
+      this.logger.warn('the CA does not offer the chain named in acme.preferred_chain', { name })
     }
     const id = deriveEventId('certificate.issued', chain)
     const data = { expires, renewal: isRenewal }
     this.node.events.emit({ type: 'certificate.issued', subject: name, tenantId, data, id })
-    // The CA counts a new name from its first certificate, so its week in the budget restarts now.
+    // The CA's rate limit counts a new host name from the issuance of its first certificate, so
+    // restart the 7-day rate limit window now.
     const admittedMs = progress.replacesMs === 0 ? Date.now() : progress.admittedMs
     await this.save(
       { ...attempt, progress: progressAfterIssue(progress, certificate) },
@@ -234,9 +239,8 @@ export class OrderRunner {
   }
 
   /**
-   * Writes the progress record, unless the lease has been lost. The record expires at the latest
-   * of: the certificate's expiry, the end of the name's week in the budget, and one day after the
-   * next retry.
+   * Saves the order state, unless the lease has been lost. The record is kept until the certificate
+   * has expired, the 7-day rate limit window has ended, and a day has passed since the next retry.
    */
   private async save(attempt: Attempt, change: Partial<OrderProgress>): Promise<void> {
     attempt.signal.throwIfAborted()
@@ -253,8 +257,8 @@ export class OrderRunner {
 }
 
 /**
- * Returns the progress update after an ARI request. If the CA suggests no window, the previous one
- * is kept.
+ * Returns the changes to the stored order state after an ARI request. If the CA suggests no renewal
+ * window, the previous window is kept.
  */
 function toRenewalUpdate(
   renewalInfo: RenewalInfo | undefined,

@@ -7,10 +7,11 @@ import type { Challenge, ChallengeSolver } from '../protocol/challenge-solver.ts
 import { CHALLENGE, challengeKey } from '../records.ts'
 import type { ChallengeType } from '../settings.ts'
 
-/** The TTL of a challenge record that is never cleaned up. Longer than any validation. */
+/** The TTL of a challenge record, in case cleanup never runs. Longer than any validation takes. */
 const CHALLENGE_TTL_MS = 600_000
 /**
- * How long to wait for all nodes to confirm. Includes the time gossip needs to detect a dead node.
+ * How long to wait for all nodes to confirm that they have the challenge. Long enough for gossip to
+ * detect a dead node.
  */
 const CONFIRM_TIMEOUT_MS = 20_000
 const POLL_INTERVAL_MS = 200
@@ -19,12 +20,12 @@ type SolverServices = Pick<NodeServices, 'records' | 'calls' | 'table'>
 
 /**
  * Publishes challenge responses as replicated records, which the ports and the name server then
- * serve. The CA's validation request may reach any process on any node, so all of them must have
+ * serve. The CA's validation request may reach any process on any node, so every process must have
  * the response before validation is requested.
  *
- * A node only confirms that it has the record, not that it has a port for that challenge type. A
- * node without a name server (such as a 0.3.0 node) therefore does not block an order. That is
- * safe: it never answers resolvers, so it cannot give them a wrong answer.
+ * A node only confirms that it has the record, not that it serves that challenge type. A node
+ * without a name server (such as a 0.3.0 node) therefore does not block an order. This is safe,
+ * because such a node never answers DNS queries.
  */
 export class RecordSolver implements ChallengeSolver {
   readonly type: ChallengeType
@@ -73,9 +74,9 @@ export class RecordSolver implements ChallengeSolver {
       try {
         return (await calls.call(id, HAS_CHALLENGE, body))
           ? []
-          : [`the node ${id} has not received the challenge`]
+          : [`node ${id} has not received the challenge`]
       } catch (error) {
-        return [`the node ${id} has not confirmed the challenge: ${describeError(error)}`]
+        return [`node ${id} has not confirmed the challenge: ${describeError(error)}`]
       }
     })
     return (await Promise.all(problems)).flat()

@@ -1,4 +1,5 @@
-// Computes when a name's next order is due. No clock and no I/O; all times are Unix time in ms.
+// Computes when the next certificate order for a host name is due. Pure functions: no clock and no
+// I/O. All times are Unix time in ms.
 
 import { exponentialDelayMs } from '../../../../std/backoff.ts'
 import { DAY_MS } from '../../../../std/duration.ts'
@@ -15,11 +16,13 @@ export const WEEK_MS = 168 * HOUR_MS
 const RETRY_BACKOFF = { minMs: 5_000, factor: 3, maxMs: HOUR_MS } as const
 
 /**
- * The backoff schedule after failed validations; any further ones wait a day. Let's Encrypt allows
- * 5 failures per name per hour, refilling one every 12 minutes. It pauses a name after 1,152
- * consecutive failures, refilling one per day. The first delays are short so that every challenge
- * type is tried soon, and the schedule always leaves one validation spare for an operator's manual
- * retry.
+ * The retry delays after consecutive failed validations. Once the list is exhausted, the delay is
+ * one day.
+ *
+ * Let's Encrypt allows 5 failures per host name per hour, refilling one every 12 minutes. It pauses
+ * a host name after 1,152 consecutive failures, refilling one per day. The first delays are short
+ * so that every challenge type is tried soon. The schedule always leaves room for one manual retry
+ * by an operator.
  */
 const VALIDATION_DELAYS_MS = [
   5_000,
@@ -29,35 +32,40 @@ const VALIDATION_DELAYS_MS = [
 ]
 
 /**
- * The minimum certificate age before renewal, capped at a third of the validity that remained when
- * it was received. An earlier renewal window from the CA overrides it.
+ * The minimum age of a certificate before it is renewed. Capped at a third of the validity that
+ * remained on receipt. The CA can override this minimum by suggesting an earlier renewal window.
  */
 const AGE_MIN_MS = 6 * HOUR_MS
 
 /**
- * The minimum age when the CA asks for an early renewal, indexed by the number of consecutive early
- * renewals; after that, AGE_MIN_MS applies. A revoked certificate is thus replaced immediately, but
- * a CA that always says "now" cannot cause a renewal loop.
+ * The minimum certificate age before an early renewal requested by the CA, indexed by the number of
+ * consecutive early renewals. Beyond the end of the list, AGE_MIN_MS applies. A revoked certificate
+ * is replaced immediately, but a CA that always requests immediate renewal cannot cause a renewal
+ * loop.
  */
 const URGENT_AGES_MS = [0, 10 * MINUTE_MS, HOUR_MS]
 
-/** Let's Encrypt recommends renewing certificates with a shorter lifetime at the halfway point. */
+/**
+ * Certificates with a shorter lifetime than this are renewed halfway through it, as Let's Encrypt
+ * recommends.
+ */
 const SHORT_LIFETIME_MS = 10 * DAY_MS
 
 /**
- * How many issuance times to remember. More than Let's Encrypt's limit of five per name per week.
+ * How many issuance times to keep per host name. Exceeds Let's Encrypt's limit of five certificates
+ * per week.
  */
 const ISSUANCE_HISTORY_MAX = 10
 
 type Validity = Pick<StoredCertificate, 'directory' | 'notBeforeMs' | 'notAfterMs' | 'receivedMs'>
 
-/** A name's status according to the records, relative to the currently configured CA. */
+/** The certificate and order status of a host name, with respect to the currently configured CA. */
 export interface NameStatus<Certificate extends Validity = StoredCertificate> {
   /** The certificate in use. It may have been issued by a different CA. */
   readonly certificate: Certificate | undefined
   /** Whether the configured CA issued the certificate, which makes the next order a renewal. */
   readonly isRenewal: boolean
-  /** Undefined until a job has saved progress for the configured CA. */
+  /** The stored order state. Undefined until an order has been started with the configured CA. */
   readonly progress: OrderProgress | undefined
   /** The ID of an operator's request for a new order, if that order has not started yet. */
   readonly requestId?: string | undefined
@@ -72,8 +80,8 @@ export function computeStatus<Certificate extends Validity>(
 ): NameStatus<Certificate> {
   const isRenewal = certificate?.directory === directory
   if (saved?.directory !== directory) return { certificate, isRenewal, progress: undefined }
-  // If a node crashes right after writing the certificate, the saved progress still describes the
-  // order that produced it. That order must not be resumed.
+  // If a node crashed right after storing the certificate, the saved state still describes the
+  // completed order. That order must not be resumed.
   const isDone = isRenewal && saved.replacesMs !== certificate.notAfterMs
   return {
     certificate,
@@ -82,7 +90,10 @@ export function computeStatus<Certificate extends Validity>(
   }
 }
 
-/** Returns the reset progress for a name that has just been issued a certificate. */
+/**
+ * Returns the order state to store after a certificate has been issued, with the order and failure
+ * fields reset.
+ */
 export function progressAfterIssue(
   progress: OrderProgress,
   { notAfterMs }: Validity,
@@ -100,9 +111,9 @@ export function progressAfterIssue(
 }
 
 /**
- * Returns when the next order is due, or 0 for immediately. A renewal is due at the time suggested
- * by the CA, or else after two thirds of the lifetime, clamped between `earliestRenewalMs` and
- * `latestRenewalMs`.
+ * Returns when the next order is due, or 0 if it is due now. A renewal is due at the time suggested
+ * by the CA, or else after two thirds of the certificate's lifetime. That time is clamped between
+ * the earliest and the latest allowed renewal time.
  */
 export function getOrderDueMs(status: NameStatus<Validity>): number {
   const { certificate, isRenewal, progress, requestId, revokedMs } = status
@@ -126,7 +137,10 @@ function earliestRenewalMs(certificate: Validity, progress: OrderProgress | unde
   return Math.min(defaultMs, Math.max(urgentMs, soonestMs))
 }
 
-/** Returns when the certificate and its predecessors were received, limited to the last 7 days. */
+/**
+ * Returns the issuance times of the certificate and its predecessors that fall within the last 7
+ * days.
+ */
 export function getRecentIssuanceTimes(
   certificate: StoredCertificate | undefined,
   nowMs: number,
@@ -136,14 +150,17 @@ export function getRecentIssuanceTimes(
   return recent.slice(0, ISSUANCE_HISTORY_MAX)
 }
 
-/** Whether the name is in Piko's own failure backoff, as opposed to waiting out a CA rate limit. */
+/**
+ * Whether the order is in Piko's retry backoff after a failure. False while it is waiting for a CA
+ * rate limit to reset.
+ */
 export function isBackingOff({ progress }: NameStatus<Validity>): boolean {
   return progress !== undefined && progress.failures > 0 && progress.isLimited !== true
 }
 
 /**
- * Whether the name is backing off after an attempt with different settings, which may have caused
- * the failure.
+ * Whether the order is in retry backoff and the settings have changed since the failure. The new
+ * settings may have fixed the cause.
  */
 export function hasFailedWithOtherSettings(
   status: NameStatus<Validity>,
@@ -158,9 +175,12 @@ export function latestRenewalMs({ notBeforeMs, notAfterMs }: Validity): number {
 }
 
 /**
- * Returns the backoff after a failure that `progress` does not count yet. For a renewal it has two
- * caps: a twentieth of the certificate's lifetime (at least 1 s), so that a short-lived certificate
- * gets several attempts, and a quarter of the time until or since its expiry (at least 1 h).
+ * Returns the retry delay after a new failure, which `progress` does not include yet. For a
+ * renewal, the delay is capped at:
+ *
+ * - 1/20 of the certificate's lifetime (at least 1 s), so that a short-lived certificate gets
+ *   several attempts.
+ * - 1/4 of the time until or since the certificate's expiry (at least 1 h).
  */
 export function retryDelayMs(
   { certificate, isRenewal, progress }: NameStatus<Validity>,
@@ -170,7 +190,8 @@ export function retryDelayMs(
     ? (VALIDATION_DELAYS_MS[progress?.failedValidations ?? 0] ?? DAY_MS)
     : exponentialDelayMs(progress?.failures ?? 0, RETRY_BACKOFF)
   const renewed = isRenewal ? certificate : undefined
-  // A certificate record expires with the certificate, but the progress keeps the expiry time.
+  // After expiry the certificate record is gone, so fall back to the expiry time in the order
+  // state.
   const expiryMs = renewed?.notAfterMs ?? (progress?.replacesMs || Infinity)
   const lifetimeMs = renewed ? renewed.notAfterMs - renewed.notBeforeMs : Infinity
   const nearExpiryMs = Math.max(HOUR_MS, Math.abs(expiryMs - nowMs) / 4)

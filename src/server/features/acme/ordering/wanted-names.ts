@@ -20,8 +20,8 @@ const DNS_LABEL = /^(?!-)[a-z\d-]{1,63}(?<!-)$/i
 const NAME_CHARACTERS_MAX = 253
 
 /**
- * A wildcard counts as persistently failing after this many failures, or if its next retry is more
- * than `waitMs` away.
+ * When to fall back from a failing wildcard certificate to per-host certificates: after this many
+ * failures, or if the next retry is more than `waitMs` away.
  */
 const WILDCARD_FALLBACK_AFTER = { failures: 3, waitMs: 600_000 } as const
 
@@ -38,7 +38,7 @@ export interface WantedName {
   readonly tenantId: string
 }
 
-/** A wanted name, together with the first port that needs it. */
+/** A host name that needs a certificate, and the first port that serves it. */
 export interface PortName extends WantedName {
   readonly port: Port
 }
@@ -81,32 +81,40 @@ export function getChallengeTypes(config: ServerConfig, name: string): readonly 
 }
 
 /**
- * The names that currently need a certificate, configured names first. They are derived from the
- * configuration and from accepted listeners, never from anything a client sends.
+ * The host names that currently need a certificate, configured names first. They are derived from
+ * the configuration and from accepted listeners, never from client input such as SNI.
  */
 export class WantedNames {
   readonly names = new Map<string, PortName>()
-  /** Names that clients would request, but for which no certificate can be ordered. */
+  /** Host names that are served, but for which no certificate can be ordered. */
   readonly ineligible = new Map<string, PortName & { readonly reason: string }>()
   private readonly sources: NameSources
   private readonly namesInFilesByPort: Readonly<Record<Port, ReadonlySet<string>>>
   /**
-   * The wanted wildcards that make per-name certificates unnecessary. Only configured wildcards
-   * qualify, since the order for a wildcard claimed by a listener may never succeed.
+   * The wildcards whose certificates make per-host certificates unnecessary. Only configured
+   * wildcards qualify, because the order for a wildcard claimed by a listener may never succeed.
    */
   private readonly coveringWildcards = new Set<string>()
   /**
-   * Whether some configured wildcard is not in `coveringWildcards`, so that endpoints may need
-   * per-name certificates.
+   * Whether endpoints may need per-host certificates, because a configured wildcard certificate is
+   * unavailable or keeps failing.
    */
   private readonly needsPerNameCertificates: boolean
   private readonly publicHost: string
-  /** The `proxy.hosts` rules whose endpoint contains `{1}`. */
+  /**
+   * The `proxy.hosts` rules that derive the endpoint ID from the subdomain, using the `{1}`
+   * placeholder.
+   */
   private readonly labelRules: readonly HostRule[]
-  /** The hosts of the `proxy.hosts` rules without `{1}`, by endpoint. */
+  /**
+   * Maps each endpoint to the hosts that `proxy.hosts` assigns to it without the `{1}` placeholder.
+   */
   private readonly explicitHosts = new Map<RouteKey, string[]>()
 
-  /** Collects the configured names. Call `addOnline` to add those of online endpoints. */
+  /**
+   * Collects the host names from the configuration. Call `addOnlineEndpoints` to add the host names
+   * of online endpoints.
+   */
   constructor(sources: NameSources, nowMs: number) {
     const { config, tenants, namesInFiles, allowsWildcard } = sources
     this.sources = sources
@@ -132,7 +140,8 @@ export class WantedNames {
       const routeKey = tenants.toRouteKey(tenant, endpoint)
       if (endpoint.includes(LABEL_PLACEHOLDER) || sources.table.tlsEndpoints.has(routeKey)) continue
       this.explicitHosts.set(routeKey, [...this.hostsInRules(routeKey), host])
-      // The individual names under this wildcard cannot be derived from any endpoint ID.
+      // The host names under this wildcard cannot be derived from an endpoint ID, so only a
+      // wildcard certificate can cover them.
       if (isWildcard(host)) this.add('proxy', host)
     }
   }
@@ -182,7 +191,10 @@ export class WantedNames {
     return this.explicitHosts.get(routeKey) ?? []
   }
 
-  /** Whether a certificate file or a wanted name covers the name. */
+  /**
+   * Whether the host name is already covered by a certificate file or by a name that will be
+   * ordered.
+   */
   isCovered(port: Port, name: string): boolean {
     const [files, wildcard] = [this.namesInFilesByPort[port], name.replace(/^[^.]+/, '*')]
     if (files.has(name) || files.has(wildcard) || this.names.has(name)) return true
@@ -207,7 +219,7 @@ export class WantedNames {
 
   /**
    * Maps each online endpoint to whether any of its upstreams may serve HTTP. Upstreams on nodes
-   * older than 0.4.0 are assumed to.
+   * older than 0.4.0 are assumed to serve HTTP.
    */
   private onlineEndpoints(): Map<RouteKey, boolean> {
     const { table } = this.sources
@@ -249,8 +261,8 @@ export function readStatus(
 }
 
 /**
- * Whether to fall back to per-name certificates under a wildcard: its orders keep failing, and its
- * certificate is missing or in the last sixth of its lifetime.
+ * Whether to fall back from a wildcard certificate to per-host certificates. True if the wildcard's
+ * orders keep failing and its certificate is missing or in the last sixth of its lifetime.
  */
 function keepsFailing({ certificate, progress }: NameStatus, nowMs: number): boolean {
   if (certificate !== undefined && latestRenewalMs(certificate) > nowMs) return false
@@ -302,8 +314,8 @@ export function isWildcard(name: string): boolean {
 }
 
 /**
- * Whether a name is expected to get a certificate. IP addresses, single labels and `.localhost`
- * names (RFC 6761 §6.3) are not.
+ * Whether a host name is a public DNS name that a CA could issue a certificate for. IP addresses,
+ * single labels and `.localhost` names (RFC 6761 §6.3) are not.
  */
 export function isPublic(name: string): boolean {
   return name.replace(/^\*\./, '').includes('.') && !/\.(\d+|localhost)$|:/.test(name)

@@ -2,29 +2,35 @@ import { NAMES_MAX, type OrderProgress } from '../records.ts'
 import { WEEK_MS } from './schedule.ts'
 import type { WantedName } from './wanted-names.ts'
 
-/** Endpoint names may use 90 % of the name limit. The rest is reserved for configured names. */
+/**
+ * Endpoints may use 90 % of the cluster's limit on certificate host names. The rest is reserved for
+ * host names from the configuration.
+ */
 const ENDPOINT_NAMES_MAX = NAMES_MAX * 0.9
 
 /**
- * A tenant with this many failing new names gets no further names. Each name makes 7 attempts in
- * its first hour, so together they stay below Let's Encrypt's limit of 300 orders per account in 3
- * hours.
+ * The maximum number of failing first orders per tenant; further orders are deferred. Each failing
+ * order makes 7 attempts in its first hour, so this keeps the total below Let's Encrypt's limit of
+ * 300 orders per account in 3 hours.
  */
 export const FAILING_NAMES_MAX = 20
 
 const REMEDY = 'a wildcard certificate serves all endpoints: set acme.dns'
 
-/** Why a name's first order has to wait. */
+/** Why the first certificate order for a host name is deferred. */
 export interface Deferral {
   readonly reason: string
-  /** When the budget will have room again, if known. */
+  /** When the rate limit will next allow the order, if known. */
   readonly retryAtMs?: number | undefined
 }
 
 interface WeeklyBudgetOptions {
   /** The number of new names allowed per registered domain per week. */
   readonly perDomain: number
-  /** Whether several tenants share the domain. If so, each gets at most half of its budget. */
+  /**
+   * Whether several tenants share the domain. If so, each tenant may use at most half of
+   * `perDomain`.
+   */
   readonly isShared: (domain: string) => boolean
   /** The number of names that have a PROGRESS record. */
   readonly nameCount: number
@@ -32,15 +38,15 @@ interface WeeklyBudgetOptions {
 }
 
 /**
- * Limits orders for new endpoint names, so that agents cannot exhaust the CA's rate limits. Each
- * plan rebuilds the budget from the PROGRESS records, so the count is the same on every node and
- * survives restarts. Renewals are exempt.
+ * Rate-limits certificate orders for new endpoint host names, so that agents cannot exhaust the
+ * CA's rate limits. The usage is rebuilt from the PROGRESS records each time, so it is the same on
+ * every node and survives restarts. Renewals are exempt.
  */
 export class WeeklyBudget {
   private readonly options: WeeklyBudgetOptions
   /**
-   * The number of names admitted in the last 7 days and the earliest admission time, keyed both by
-   * domain and by domain plus tenant.
+   * The number of host names admitted in the last 7 days, and the earliest admission time. Tracked
+   * per domain, and per domain and tenant.
    */
   private readonly usage = new Map<string, { count: number; firstMs: number }>()
   private readonly failingCounts = new Map<string, number>()
@@ -63,14 +69,14 @@ export class WeeklyBudget {
     }
   }
 
-  /** Counts one of the tenant's endpoint names whose first order keeps failing. */
+  /** Records that the first certificate order for one of the tenant's host names is failing. */
   countFailing(tenantId: string): void {
     this.failingCounts.set(tenantId, (this.failingCounts.get(tenantId) ?? 0) + 1)
   }
 
   /**
-   * Charges a name to the budget, or returns why it is deferred. Configured names are always
-   * admitted.
+   * Counts a host name against the weekly limit, or returns why its order is deferred. Host names
+   * from the configuration are always admitted.
    */
   admit({ name, source, tenantId }: WantedName): Deferral | undefined {
     const deferral = source === 'endpoint' ? this.findDeferral(name, tenantId) : undefined
@@ -80,7 +86,10 @@ export class WeeklyBudget {
     return undefined
   }
 
-  /** Returns why a new endpoint name would be deferred right now, without charging it. */
+  /**
+   * Returns why the order for a new endpoint host name would be deferred right now. Does not count
+   * the name against the limit.
+   */
   findDeferral(name: string, tenantId: string): Deferral | undefined {
     const { perDomain, isShared } = this.options
     const domain = registeredDomain(name)

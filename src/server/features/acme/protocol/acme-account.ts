@@ -16,9 +16,7 @@ export interface AcmeAccountOptions {
   readonly directory: URL | string
   /** TLS settings for connections to the CA, such as the trusted roots. */
   readonly tls?: ClientTls | undefined
-  /**
-   * A PEM key from `newPrivateKey`. It identifies the account, which is created on the first order.
-   */
+  /** The account's private key, as PEM. The account is created with the first order. */
   readonly accountKey: string
   readonly email?: string | undefined
   /** External account binding (RFC 8555 §7.3.4). The key is in base64url, as CAs provide it. */
@@ -53,8 +51,8 @@ export class AcmeAccount {
   private readonly nonces: string[] = []
   private cached: { readonly directory: Directory; readonly expiresAtMs: number } | undefined
   /**
-   * The registration shared by concurrent orders: the account URL, and the signal of the order that
-   * started it.
+   * The account registration, shared by concurrent orders: a promise for the account URL, and the
+   * abort signal of the order that started the registration.
    */
   private registration: { readonly url: Promise<string>; readonly signal: AbortSignal } | undefined
 
@@ -148,7 +146,8 @@ export class AcmeAccount {
       return await registration.url
     } catch (error) {
       if (this.registration === registration) this.registration = undefined
-      // The order that started the registration was aborted, but this order was not, so start over.
+      // The registration was aborted by the order that started it. This order is still active, so
+      // register again.
       if (registration.signal.aborted && !signal.aborted) return this.accountUrl(signal)
       throw error
     }

@@ -21,15 +21,20 @@ export interface PlacedOrder {
 }
 
 interface OrderOptions {
-  /** The chain of the certificate being renewed (RFC 9773 §5). */
+  /**
+   * The PEM chain of the certificate being renewed, for the order's `replaces` field (RFC 9773 §5).
+   */
   readonly replaces?: string | undefined
-  /** One of the profiles listed in the directory. '' lets the CA choose. */
+  /** The certificate profile, which must be listed in the CA's directory. '' lets the CA choose. */
   readonly profile?: string | undefined
   /** The common name of the preferred root certificate. '' selects the default chain. */
   readonly preferredChain?: string | undefined
-  /** An earlier order for the same names. A new one is placed only if it cannot be finished. */
+  /**
+   * An earlier order for the same names to resume. A new order is placed only if the earlier one
+   * cannot be completed.
+   */
   readonly resume?: PlacedOrder | undefined
-  /** Abandons `resume` unless the CA reports that order as finalized. */
+  /** If true, the earlier order is resumed only if the CA reports it as finalized. */
   readonly onlyIfFinalized?: boolean | undefined
   /**
    * Called with a newly placed order so that the caller can save it. The order proceeds once the
@@ -44,7 +49,7 @@ interface OrderOptions {
 export interface RenewalInfo {
   readonly startMs: number
   readonly endMs: number
-  /** A page that explains the window to operators. */
+  /** The URL of a page on which the CA explains the renewal window. */
   readonly explanationUrl: string | undefined
   /** How long to wait before polling again: between one minute and one day. */
   readonly retryAfterMs: number
@@ -133,7 +138,7 @@ export class AcmeClient {
     const [startMs, endMs] = [Date.parse(window?.start ?? ''), Date.parse(window?.end ?? '')]
     requireValid(startMs < endMs || undefined, 'renewal window')
     const explanationUrl = isObject(json) ? parsePageUrl(json['explanationURL']) : undefined
-    // The bounds and the default are those of RFC 9773 §4.3.2 and §4.3.3.
+    // The default polling interval and its bounds come from RFC 9773 §4.3.2 and §4.3.3.
     const requestedMs = response.retryAfterMs || 6 * HOUR_MS
     const retryAfterMs = Math.min(Math.max(requestedMs, 60_000), 24 * HOUR_MS)
     return { startMs, endMs, explanationUrl, retryAfterMs }
@@ -190,9 +195,9 @@ export class AcmeClient {
       try {
         return await this.account.post(newOrder, { ...order, replaces }, signal)
       } catch (error) {
-        // Retry without `replaces`. The certificate may already have been replaced, or may belong
-        // to another account or CA. Only the first case has a dedicated error type, and some CAs
-        // report the other two with status 500.
+        // Retry without `replaces`. The old certificate may already have been replaced, or may
+        // belong to another account or CA. Only "already replaced" has a dedicated error type; some
+        // CAs report the other cases with status 500.
         if (!isPermanent(error, 500)) throw error
       }
     }
@@ -252,7 +257,7 @@ export class AcmeClient {
         initialResponse: lastResponse,
       })
     if (isIssuing(order) || order.status === 'pending') {
-      throw new AcmeError('timeout', `the order is still ${order.status} at the CA`)
+      throw new AcmeError('timeout', `timed out waiting for the CA: the order is still ${order.status}`)
     }
     if (order.status !== 'valid') throw toAcmeError('the order failed', parseFailure(order)?.error)
     return this.download(requireValid(order.certificate, 'certificate URL'), placed.key, job)
@@ -278,7 +283,8 @@ export class AcmeClient {
         const alternate = parseIssuedCertificate(response.text, { names, key })
         if (getRootNames(alternate.chain).includes(preferredChain)) return alternate
       } catch {
-        // Ignore a broken alternate, since any chain is better than no certificate.
+        // Skip an alternate chain that cannot be downloaded or parsed. The default chain is still
+        // usable.
         signal.throwIfAborted()
       }
     }
@@ -309,5 +315,5 @@ function checkProfile(profile: string, offered: unknown): void {
   const names = isObject(offered) ? Object.keys(offered) : []
   if (names.includes(profile)) return
   const available = sanitizeLine(names.join(', ')) || 'none'
-  throw new AcmeError('response', `the CA has no profile ${profile}; it offers ${available}`)
+  throw new AcmeError('response', `the CA does not offer the profile ${profile}; available profiles: ${available}`)
 }

@@ -33,8 +33,8 @@ interface AcmeErrorOptions extends ErrorOptions {
 }
 
 /**
- * Large enough for Let's Encrypt's message about a paused name, which ends in a URL of several
- * hundred characters.
+ * The maximum length of error text from the CA. Large enough for Let's Encrypt's message about a
+ * paused host name, which ends in a URL of several hundred characters.
  */
 const TEXT_LENGTH_MAX = 800
 const TYPE_PREFIX = 'urn:ietf:params:acme:error:'
@@ -76,7 +76,8 @@ export function hasType(error: unknown, type: string): error is AcmeError {
 }
 
 /**
- * Whether the CA rejected the request with a status up to `statusMax` and retrying will not help.
+ * Whether the error is a permanent rejection by the CA: its HTTP status is between 400 and
+ * `statusMax`, and a retry will not help.
  */
 export function isPermanent(error: unknown, statusMax = 499): boolean {
   if (!(error instanceof AcmeError) || error.status === undefined) return false

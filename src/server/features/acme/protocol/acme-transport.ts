@@ -21,7 +21,7 @@ interface AcmeRequest {
 export interface AcmeResponse {
   readonly status: number
   readonly text: string
-  /** Undefined if the body is not JSON. */
+  /** The parsed response body, or undefined if it is not JSON. */
   readonly json: unknown
   readonly location: string | undefined
   /** The URLs in Link headers with `rel="alternate"` (RFC 8288 §3). */
@@ -115,7 +115,7 @@ function toAcmeResponse(status: number, headers: IncomingHttpHeaders, text: stri
     json: tryParseJson(text),
     location: headers.location,
     alternates: parseAlternateLinks(String(headers['link'] ?? '')),
-    // RFC 8555 §6.5.1: clients ignore invalid values.
+    // Ignore an invalid Replay-Nonce header, as RFC 8555 §6.5.1 requires.
     nonce: typeof nonce === 'string' && /^[\w-]+$/.test(nonce) ? nonce : undefined,
     retryAfterMs: retryAfterMs(headers['retry-after'], Date.now()),
   }

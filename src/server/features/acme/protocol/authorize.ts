@@ -19,7 +19,10 @@ export interface AuthorizeOptions {
 interface PendingAuthorization {
   readonly url: string
   readonly challenge: Challenge
-  /** Undefined if the CA is already validating the challenge. */
+  /**
+   * The URL at which to request validation. Undefined if the CA is already validating the
+   * challenge.
+   */
   readonly challengeUrl: string | undefined
 }
 
@@ -57,8 +60,8 @@ export async function authorize(
     }
     await validate(account, pending, job)
   } finally {
-    // Clean up sequentially, since two hook runs may edit the same DNS record. After an abort,
-    // leave the responses in place, because another node may be resuming the order.
+    // Clean up sequentially, since two hook runs may edit the same DNS record. After an abort, keep
+    // the challenge responses published, because another node may resume the order.
     for (const challenge of signal.aborted ? [] : presented) {
       await solver.cleanUp(challenge).catch(() => {})
     }
@@ -79,7 +82,7 @@ async function readPending(
   // The name is passed to a solver and possibly to a hook, so only accept names from our order.
   const bases = names.map((name) => name.replace(/^\*\./, ''))
   const base = bases.find((entry) => entry === authorization.identifier['value'])
-  const name = requireValid(base, 'name in an authorization')
+  const name = requireValid(base, 'identifier in the authorization')
   if (authorization.status === 'valid') return []
   if (authorization.status !== 'pending') throw toValidationError(name, authorization)
   const offered = authorization.challenges
@@ -120,10 +123,10 @@ async function validate(
     if (authorization.status === 'pending') {
       if (findChallengeError(authorization, solver.type) === undefined) {
         const description = `the ${solver.type} challenge for ${challenge.name}`
-        throw new AcmeError('undecided', `the CA has not finished validating ${description}`)
+        throw new AcmeError('undecided', `timed out waiting for the CA to validate ${description}`)
       }
-      // Deactivate it, or the next order might reuse this authorization and its failing challenge
-      // (§7.5.2).
+      // Deactivate the authorization, or the next order might reuse it along with its failing
+      // challenge (RFC 8555 §7.5.2).
       await account.post(url, { status: 'deactivated' }, signal).catch(() => {})
     }
     throw toValidationError(challenge.name, authorization, solver.type)
@@ -131,10 +134,10 @@ async function validate(
 }
 
 /**
- * Returns a predicate for whether to keep polling one authorization. After a failed validation,
- * some CAs leave it pending, record the error in the challenge, and keep retrying for days. Polling
- * then stops after VALIDATION_RETRY_WAIT_MS, or immediately if the CA's next retry is later than
- * that.
+ * Returns a function that decides whether to keep polling an authorization. After a failed
+ * validation, some CAs leave the authorization pending, record the error in the challenge, and keep
+ * retrying for days. In that case polling stops after VALIDATION_RETRY_WAIT_MS, or immediately if
+ * Retry-After points beyond that deadline.
  */
 function createPollCondition(type: string): (read: Authorization, retryAfterMs: number) => boolean {
   let deadlineMs: number | undefined

@@ -5,7 +5,9 @@ import type { ChallengeType } from '../settings.ts'
 export interface Challenge {
   /** The host name; for a wildcard, the name without `*.`. */
   readonly name: string
-  /** Contains only base64url characters, so it is safe to use in a path. */
+  /**
+   * The challenge token. Contains only base64url characters, so it is safe to use in a URL path.
+   */
   readonly token: string
   readonly keyAuthorization: string
 }
@@ -19,13 +21,14 @@ export function computeTxtValue({ keyAuthorization }: Pick<Challenge, 'keyAuthor
 export interface ChallengeSolver {
   readonly type: ChallengeType
   /**
-   * Publishes a challenge response. A resumed order presents the same challenge again. A wildcard
-   * and its base name produce two concurrent challenges for the same name.
+   * Publishes a challenge response. Must be idempotent, because a resumed order presents the same
+   * challenge again. A wildcard and its base domain produce two concurrent challenges for the same
+   * name.
    */
   present(challenge: Challenge, signal: AbortSignal): Promise<void>
   /**
-   * Waits until all presented responses are visible to the CA. Only needed if `present` does not
-   * guarantee that.
+   * Waits until the published responses have propagated and are visible to the CA. Only needed if
+   * `present` does not already wait for propagation.
    */
   settle?(challenges: readonly Challenge[], signal: AbortSignal): Promise<void>
   /**

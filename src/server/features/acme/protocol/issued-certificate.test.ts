@@ -16,11 +16,11 @@ test('parseIssuedCertificate: keeps the certificates in a chain and strips any t
 
 test.each([
   ['is missing', '{}', good.key, '*.a.test'],
-  ['is for another key', good.cert, expired.key, '*.a.test'],
-  ['is not for b.a.test', good.cert, good.key, 'b.a.test'],
+  ['does not match the private key', good.cert, expired.key, '*.a.test'],
+  ['does not cover b.a.test', good.cert, good.key, 'b.a.test'],
   ['expired on', expired.cert, expired.key, '*.a.test'],
   ['is not signed by the next', good.cert + new TestAuthority().pem, good.key, '*.a.test'],
-  ['has too long a chain', good.cert + authority.pem.repeat(6), good.key, '*.a.test'],
+  ['has a chain that is too long', good.cert + authority.pem.repeat(6), good.key, '*.a.test'],
 ])('parseIssuedCertificate: rejects a certificate that %s', (why, text, key, name) => {
   expect(() => parseIssuedCertificate(text, { names: [name], key })).toThrow(why)
 })

@@ -1,7 +1,10 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { AcmeError } from './acme-error.ts'
 
-/** A certificate verified to match its key and names. Times are Unix time in ms. */
+/**
+ * A newly issued certificate, verified to match its private key and host names. Times are Unix time
+ * in ms.
+ */
 export interface IssuedCertificate {
   /** The leaf certificate followed by its issuers, as PEM. */
   readonly chain: string
@@ -23,13 +26,14 @@ export function parseIssuedCertificate(
 ): IssuedCertificate {
   const [leaf, ...issuers] = parseChain(text)
   if (leaf === undefined) throw certificateError('is missing')
-  if (!leaf.checkPrivateKey(createPrivateKey(key))) throw certificateError('is for another key')
-  // The split is safe: Node quotes a name that contains a comma, and escapes the comma.
+  if (!leaf.checkPrivateKey(createPrivateKey(key))) throw certificateError('does not match the private key')
+  // Splitting on commas is safe, because Node.js escapes any comma inside a subject alternative
+  // name.
   const covered = leaf.subjectAltName?.toLowerCase().split(', ') ?? []
   const missing = names.find((name) => !covered.includes(`dns:${name.toLowerCase()}`))
-  if (missing !== undefined) throw certificateError(`is not for ${missing}`)
+  if (missing !== undefined) throw certificateError(`does not cover ${missing}`)
   if (issuers[0] !== undefined && !leaf.verify(issuers[0].publicKey)) {
-    throw certificateError('is not signed by the next one in its chain')
+    throw certificateError('is not signed by the next certificate in its chain')
   }
   const notAfterMs = Date.parse(leaf.validTo)
   if (!(notAfterMs > Date.now())) throw certificateError(`expired on ${leaf.validTo}`)
@@ -44,12 +48,12 @@ export function getRootNames(chain: string): string[] {
 
 function parseChain(text: string): X509Certificate[] {
   const blocks = text.split(/(?=-----BEGIN )/).filter((block) => block.startsWith('-----BEGIN '))
-  if (blocks.length > CHAIN_LENGTH_MAX) throw certificateError('has too long a chain')
+  if (blocks.length > CHAIN_LENGTH_MAX) throw certificateError('has a chain that is too long')
   try {
     // This also rejects a private key in the chain, as RFC 8555 §11.4 recommends.
     return blocks.map((block) => new X509Certificate(block))
   } catch {
-    throw certificateError('has a chain with something other than certificates')
+    throw certificateError('has a chain that contains a PEM block that is not a certificate')
   }
 }
 

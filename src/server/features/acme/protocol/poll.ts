@@ -4,7 +4,10 @@ import { requireValid, type AcmeResponse } from './acme-transport.ts'
 
 const FIRST_WAIT_MS = 250
 const BACKOFF_MAX_MS = 5_000
-/** Caps Retry-After, because some CAs ask for a day but finish within seconds. */
+/**
+ * The maximum Retry-After delay that is honoured. Some CAs send a delay of a day but finish within
+ * seconds.
+ */
 const WAIT_MAX_MS = 10_000
 const TIMEOUT_MS = 180_000
 

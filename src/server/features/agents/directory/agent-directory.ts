@@ -39,8 +39,8 @@ import { LastSeenSaver } from './last-seen-saver.ts'
 import { LAST_SEEN, getListenerEndpoint, splitListedId } from './last-seen.ts'
 
 /**
- * RPC that fetches the RTTs of the agents on one result page. RTTs change too often to be part of
- * the feed.
+ * RPC that fetches the round-trip times (RTTs) of the agents on one page of search results. RTTs
+ * change too often to be included in the change feed.
  */
 const ROUND_TRIPS_CALL = defineCall<readonly unknown[], readonly (readonly [string, number])[]>({
   name: 'agents.round-trips',
@@ -49,16 +49,20 @@ const ROUND_TRIPS_CALL = defineCall<readonly unknown[], readonly (readonly [stri
 })
 
 /**
- * How often each node reads the feeds in the background, and how often the oldest node saves
- * LAST_SEEN records.
+ * The interval of the background sync. Each node polls the agent change feeds, and the oldest node
+ * also saves the agents' last-seen times.
  */
 const SYNC_INTERVAL_MS = 10_000
 
-/** How long a search waits for the feeds, and how long a node may spend saving during shutdown. */
+/**
+ * How long an agent search waits for the change feeds. Also limits the time spent saving last-seen
+ * times during shutdown.
+ */
 const READ_TIMEOUT_MS = 3_000
 
 /**
- * How stale the labels in the endpoint list may be, and how briefly the list waits for a refresh.
+ * The maximum age of the cached labels in the endpoint list, and how long a request waits for them
+ * to be refreshed.
  */
 const LABELS_AGE_MAX_MS = 1_000
 const LABELS_WAIT_MS = 100
@@ -103,10 +107,10 @@ class AgentDirectory implements AgentLookup {
   private readonly feeds: FeedReader
   private readonly saver: LastSeenSaver
   private readonly duplicates: DuplicateDetector
-  /** Whether any enrolled agent's record has been seen. Until then there is nothing to save. */
+  /** Whether the cluster has any enrolled agents. If not, there are no last-seen times to save. */
   private hasEnrolled = false
   private isRunning = false
-  /** Whether the last save failed. Only the first of consecutive failures is logged. */
+  /** Whether the last save failed. Used to log only the first of several consecutive failures. */
   private isFailing = false
   private lastReadMs = Number.NEGATIVE_INFINITY
 
@@ -206,9 +210,9 @@ class AgentDirectory implements AgentLookup {
   }
 
   /**
-   * Saves one batch and returns whether more are due. A failed batch is retried in the next round.
-   * A node that has not synced the cluster's records saves nothing, since it could overwrite newer
-   * ones.
+   * Saves one batch of last-seen times and returns whether more are due. A failed batch is retried
+   * in the next sync. Does nothing until the node has synced the cluster's records, to avoid
+   * overwriting newer records.
    */
   private async save(goneMs?: number): Promise<boolean> {
     if (this.primary?.isUnsynced() !== false) return false
@@ -219,7 +223,7 @@ class AgentDirectory implements AgentLookup {
     } catch (error) {
       const logFields = { reason: describeError(error) }
       if (!this.isFailing)
-        this.node.logger.warn('last-seen times of agents not saved; retrying', logFields)
+        this.node.logger.warn('failed to save the last-seen times of agents; retrying', logFields)
       this.isFailing = true
       return false
     }
@@ -230,8 +234,7 @@ class AgentDirectory implements AgentLookup {
     const nodeIds = getNodeIds(rows).filter((id) => !missingIds.has(id))
     const ids = rows.filter(({ presences }) => presences.length > 0).map(({ id }) => id)
     const { results } = await gather(this.node.calls, nodeIds, ROUND_TRIPS_CALL, ids)
-    // Sort in descending order, so that the last value per agent, which the map keeps, is its
-    // lowest RTT.
+    // Sort by descending RTT. The Map keeps the last entry per agent, which is then the lowest RTT.
     const roundTrips = new Map(results.flat().sort(([, a], [, b]) => b - a))
     return rows.map((row) => this.toDocument(row, roundTrips.get(row.id)))
   }

@@ -7,8 +7,8 @@ import type { AgentRow, AgentTable } from './agent-table.ts'
 import { getListenerEndpoint, formatLabels } from './last-seen.ts'
 
 /**
- * The maximum number of labels shown per endpoint. Many agents may serve it, each with its own
- * labels.
+ * The maximum number of labels shown per endpoint. An endpoint may be served by many agents, each
+ * with different labels.
  */
 const LABELS_MAX = 32
 
@@ -16,7 +16,7 @@ interface AgentLabelsOptions {
   readonly agents: AgentTable
   readonly table: Pick<ClusterTable, 'getServingNodes'>
   readonly tenants: TenantDirectory
-  /** Brings `agents` up to date. */
+  /** Refreshes the agent table from the cluster. */
   readonly refresh: () => Promise<void>
 }
 
@@ -25,8 +25,8 @@ export function createEndpointLabels(options: AgentLabelsOptions): EndpointLabel
   const { agents, table, tenants, refresh } = options
 
   /**
-   * Whether the agent is offline while other agents serve the endpoint. Its labels are then
-   * ignored.
+   * Whether the agent is offline while other agents serve the endpoint. The offline agent's labels
+   * are then ignored.
    */
   const isReplaced = ({ presences }: AgentRow, routeKey: RouteKey): boolean =>
     presences.length === 0 && table.getServingNodes(routeKey).length > 0

@@ -29,32 +29,34 @@ const enrollment = object(
       text(''),
     ),
     shared: list(
-      'The entries of `listen` that are shared with other agents of the same join key.',
+      'The entries of `listen` that are shared with other agents enrolled with the same join key.',
       text(''),
     ),
     labels: dictionary('The labels assigned by the join key or by an operator.', text('')),
     key_fingerprint: text(
-      "The fingerprint of the agent's key pair. A pending agent also prints it.",
+      "The fingerprint of the agent's public key. An agent also logs it while awaiting approval.",
     ),
     cause: optional(
       stringEnum(
-        'Why the agent is awaiting approval. `reimaged`: a new key pair requests a name that ' +
-          'is already enrolled. `forgotten`: the agent claims to have been enrolled (for ' +
-          'example, before a restore), but this cannot be verified.',
+        'Why the agent is awaiting approval. `reimaged`: it requests an already enrolled ' +
+          'name with a new key pair. `forgotten`: it claims to have been enrolled before, but ' +
+          'the cluster has no record of it (for example, after a restore).',
         WAITING_CAUSES,
       ),
     ),
     contested: optional(
-      text('For a pending agent: a requested pattern under which another identity was listening.'),
+      text('For a pending agent: a requested endpoint pattern that another identity was already ' +
+        'serving.'),
     ),
   },
 )
 
 const agentProperties = {
-  name: text('The name that the agent enrolled with or announced, or its address if it has none.'),
+  name: text("The agent's name, from its enrollment or its handshake. An agent without a name is " +
+    'listed by its IP address.'),
   tenant_id: text("The agent's tenant; empty if it has none."),
   state: stringEnum(
-    '`pending` means awaiting approval; `gone` means that the agent has no tunnel.',
+    "The agent's state. `pending` means awaiting approval; `gone` means offline.",
     LISTED_STATES,
   ),
   enrollment: optional(enrollment),
@@ -64,12 +66,13 @@ const agentProperties = {
   platform: text('The operating system and CPU architecture.'),
   address: text("The IP address of the agent's newest tunnel, as seen by the node."),
   labels: dictionary(
-    "The agent's own labels merged with those of its join key, which take precedence.",
+    'The labels set by the agent, merged with the labels from its join key, which take ' +
+      'precedence.',
     text(''),
   ),
   rtt_ms: optional(number("The lowest round-trip time across the agent's tunnels.")),
   endpoints: list('The endpoints that the agent serves or last served (at most 100).', text('')),
-  endpoint_tenant_id: text('The tenant of these endpoints; empty if tenants share endpoints.'),
+  endpoint_tenant_id: text("The tenant that the agent's endpoints belong to; empty if tenants share endpoints."),
   tunnels: integer('The number of tunnels that the agent has, across all nodes.'),
   nodes: list('The nodes that the agent is connected to.', text('')),
 }
@@ -79,7 +82,7 @@ const missingNodes = list(
   missingNode,
 )
 
-const agent = object('ListedAgent', 'An agent or SDK program, online or offline.', agentProperties)
+const agent = object('ListedAgent', 'An agent or a program that uses the SDK, online or offline.', agentProperties)
 
 const agents = object('Agents', "A page of the cluster's agents.", {
   agents: list('The agents.', agent),
@@ -122,7 +125,7 @@ export interface AgentSearch {
 
 export interface AgentLookup {
   search(search: AgentSearch): Promise<AgentsDocument>
-  /** Returns the first agent that exists among the given `listedId` keys. */
+  /** Tries the given agent list IDs in order, and returns the first agent that exists. */
   get(ids: readonly string[]): Promise<AgentDetailDocument | undefined>
 }
 
@@ -134,9 +137,9 @@ const listAgents = operation({
   summary:
     "Lists the cluster's agents, including those that are offline, awaiting approval or removed.",
   description:
-    'An enrolled agent is listed until it is cleared. Agents with ordinary tokens are listed ' +
-    'under the name that they announce, and remain for `admin.remember_gone` after they ' +
-    'disconnect.',
+    'An enrolled agent is listed until it is deleted. An agent that uses an ordinary token ' +
+      'is listed under the name that it announces, and stays listed for `admin.remember_gone` ' +
+      'after it disconnects.',
   query: {
     q: optional(
       mayBeEmpty(
@@ -151,7 +154,7 @@ const listAgents = operation({
     tenant: optional(mayBeEmpty(text('Only agents of this tenant.'))),
     state: stringEnum('Only agents in this state.', STATES, 'all'),
     sort: stringEnum(
-      '`recent`: most recently seen first; `silent`: least recently seen first.',
+      'The sort order. `recent`: most recently seen first; `silent`: least recently seen first.',
       SORT_ORDERS,
       'name',
     ),
@@ -172,7 +175,7 @@ const getAgent = operation({
   query: {
     tenant: mayBeEmpty(text("The agent's tenant.", { default: '' })),
     enrolled: optional(
-      flag('Selects the enrolled or the non-enrolled agent if both have this name.'),
+      flag('If an enrolled and a non-enrolled agent share this name, selects which one to return.'),
     ),
   },
   response: agentDetail,

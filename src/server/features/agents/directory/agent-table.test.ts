@@ -97,7 +97,7 @@ test('AgentTable: a disconnected agent stays listed for a while with all the end
   expect(await shown()).toEqual([])
 })
 
-test("AgentTable: the agents of a crashed worker count as last seen at the worker's last response", async () => {
+test("AgentTable: after a worker crashes, its agents' last-seen time is the time of the worker's last response", async () => {
   const { workers, find } = startNode()
   workers[1].addTunnel(tunnel('vm'))
   pass(MINUTE_MS)
@@ -138,7 +138,7 @@ test('findAgents: every search term must match some field, and each state is cou
   })
 })
 
-test('findAgents: paging returns each agent once and in order, across scan batches and feed pages', async () => {
+test('findAgents: pagination returns each agent once and in order, across internal batch boundaries', async () => {
   const { workers, find } = startNode()
   const names = Array.from({ length: 6_000 }, (_, i) => `vm-${(i * 7_919) % 6_000}`)
   for (const [i, name] of names.entries()) workers[i % 2].addTunnel(tunnel(name))
@@ -152,7 +152,7 @@ test('findAgents: paging returns each agent once and in order, across scan batch
   expect(read).toEqual(names.map((_, i) => `vm-${i}`))
 })
 
-test('LocalAgents: a reader misses no agent when a feed drops its disconnected agents', async () => {
+test('LocalAgents: a change feed reader misses no agent when disconnected agents are evicted from the feed', async () => {
   const { workers, find } = startNode()
   workers[0].addTunnel(tunnel('stays'))
   const leave = workers[0].addTunnel(tunnel('leaves'))
@@ -166,7 +166,7 @@ test('LocalAgents: a reader misses no agent when a feed drops its disconnected a
   ])
 })
 
-test('LastSeenSaver: writes once for an online agent and once for a disconnect, but not for reconnects', async () => {
+test('LastSeenSaver: saves the last-seen time once when an agent is online and once on disconnect, but not on reconnects', async () => {
   const { workers, enroll, save, saved, writes } = startNode()
   enroll('pump')
   enroll('never-seen')
@@ -195,7 +195,7 @@ test('LastSeenSaver: writes once for an online agent and once for a disconnect, 
   expect(saved.get('pump')).toMatchObject({ atMs: goneAtMs, address: '2001:db8::7' })
 })
 
-test('LastSeenSaver: saves a large fleet in batches of 500', async () => {
+test('LastSeenSaver: saves the last-seen times of a large fleet in batches of 500', async () => {
   const { workers, enroll, save, writes } = startNode()
   for (let i = 0; i < 501; i++) {
     enroll(`pump-${i}`)
@@ -205,7 +205,7 @@ test('LastSeenSaver: saves a large fleet in batches of 500', async () => {
   expect(writes.map(({ length }) => length)).toEqual([500, 1])
 })
 
-test('AgentTable: a re-enrolled name inherits nothing from the previous agent', async () => {
+test('AgentTable: an agent enrolled under a reused name inherits nothing from the previous agent', async () => {
   const { workers, enroll, find, save } = startNode()
   enroll('pump')
   workers[0].addTunnel(tunnel('pump', { isEnrolled: true }))()

@@ -15,11 +15,13 @@ import { SEVERAL_MACHINES, summarizeMachines } from './machines.ts'
 /** The change feed of one process in the cluster (local-agents.ts). */
 export interface AgentFeed {
   readonly nodeId: string
-  /** When the process last responded. Its agents count as seen at that time. */
+  /**
+   * When the process last responded to a poll. Used as the last-seen time of its connected agents.
+   */
   readAtMs: number
 }
 
-/** An agent's tunnels to one process. */
+/** The tunnels that an agent has open to one server process. */
 interface Presence {
   readonly feed: AgentFeed
   readonly tunnels: number
@@ -31,7 +33,7 @@ export const LISTED_STATES = ['online', 'gone', 'pending', 'removed'] as const
 
 export type ListedState = (typeof LISTED_STATES)[number]
 
-/** The maximum number of disconnected agents with ordinary tokens to remember. */
+/** The maximum number of offline, non-enrolled agents kept in the table. */
 const OFFLINE_MAX = 20_000
 
 /** The number of rows scanned per event-loop iteration, which takes a few milliseconds. */
@@ -41,22 +43,25 @@ const NO_PRESENCES: readonly Presence[] = []
 
 /** Everything that a node knows about one agent. */
 export class AgentRow {
-  /** The agent's `listedId`. */
+  /** The agent's unique ID in the agent list (see `toListedId`). */
   readonly id: string
   readonly tenantId: string
   readonly isEnrolled: boolean
   enrolled: AgentRecord | undefined
-  /** The record of a different key pair that is requesting this name. */
+  /** A pending enrollment request for this agent's name, made with a different key pair. */
   candidate: AgentRecord | undefined
   /** One entry per process to which the agent has tunnels. Empty while the agent is offline. */
   presences = NO_PRESENCES
   /** The last known state, from closed tunnels or from the LAST_SEEN record. */
   lastKnown: LastSeen | undefined
-  /** `atMs` of the LAST_SEEN record, or 0 if there is none. */
+  /** The last-seen time stored in the agent's LAST_SEEN record, or 0 if there is no record. */
   savedAtMs = 0
   /** Whether the agent's key pair is connected from several machines at once. */
   isDuplicated = false
-  /** A copy of `lastSeen.listeners`, by which the row is indexed. */
+  /**
+   * The agent's listeners at the time the row was last indexed. Needed to remove the row from the
+   * endpoint index.
+   */
   listeners: readonly string[] = []
   /** The lowercase text that searches match against. `labelText` contains only the labels. */
   searchText = ''
@@ -70,7 +75,8 @@ export class AgentRow {
   }
 
   /**
-   * The record to display. A candidate never hides the enrolled agent while that agent is online.
+   * The agent record to display. A pending enrollment request for the same name is shown only while
+   * the enrolled agent is offline.
    */
   get record(): AgentRecord | undefined {
     const { enrolled, candidate } = this
@@ -78,8 +84,8 @@ export class AgentRow {
   }
 
   /**
-   * An enrolled agent is listed only while it has a record. Its tunnels may be reported before the
-   * record arrives or after it is deleted.
+   * Whether the agent appears in the list. An enrolled agent appears only while it has a record,
+   * although its tunnels may be reported before the record arrives or after it is deleted.
    */
   get isListed(): boolean {
     return !this.isEnrolled || this.record !== undefined
@@ -117,7 +123,7 @@ export class AgentRow {
     return [...labels]
   }
 
-  /** Merges `lastSeen` into `lastKnown`, unless it predates the agent's enrollment. */
+  /** Updates the agent's last known state. Ignores state from before the agent's enrollment. */
   mergeLastKnown(lastSeen: LastSeen): void {
     if (lastSeen.atMs < (this.record?.enrolledAtMs ?? 0)) return
     this.lastKnown = mergeLastSeen(this.lastKnown, lastSeen, MERGE_WINDOW_MS)
@@ -150,15 +156,16 @@ export class AgentRow {
 export class AgentTable {
   readonly byEndpoint = new EndpointIndex()
   /**
-   * Enrolled agents that may have been cloned. The DuplicateDetector confirms or rules this out.
+   * Enrolled agents that have tunnels from several machines, and so may have been cloned. The
+   * DuplicateDetector checks each of them.
    */
   readonly onSeveralMachines = new Set<AgentRow>()
   private readonly rememberMs: number
   private readonly rows = new Map<string, AgentRow>()
-  /** The offline agents with ordinary tokens, in the order in which they went offline. */
+  /** The offline, non-enrolled agents, in the order in which they went offline. */
   private readonly offlineRows = new Set<AgentRow>()
 
-  /** `rememberMs` is how long an agent with an ordinary token stays listed while it is offline. */
+  /** `rememberMs` is how long a non-enrolled agent stays listed after going offline. */
   constructor(rememberMs: number) {
     this.rememberMs = rememberMs
   }
@@ -195,8 +202,8 @@ export class AgentTable {
     candidate?: AgentRecord,
   ): void {
     const row = this.getOrCreateRow(listedId({ ...name, isEnrolled: true }))
-    // At startup both records are loaded before either is reported, so the second notification is
-    // redundant.
+    // Skip the update if nothing has changed. At startup, the AGENT and LAST_SEEN records are both
+    // loaded before the first change notification, so the second notification is redundant.
     const isSame = row.enrolled === record && row.candidate === candidate
     if (record !== undefined && isSame && row.savedAtMs === saved?.atMs) return
     row.enrolled = record
@@ -207,13 +214,13 @@ export class AgentTable {
     this.reindex(row)
   }
 
-  /** Applies one entry from a feed. */
+  /** Applies one entry from a process's change feed to the table. */
   applyChange(feed: AgentFeed, change: Omit<AgentFeedEntry, 'serial'>): void {
     const { id, tunnels, sighting: lastSeen, machine } = change
     const row = this.getOrCreateRow(id)
     const otherPresences = row.presences.filter((presence) => presence.feed !== feed)
-    // `concat` allocates the exact length. A spread leaves spare capacity, which adds up over all
-    // rows.
+    // Use `concat` to save memory: it allocates the exact length, whereas a spread leaves spare
+    // capacity in every row.
     row.presences =
       tunnels > 0 ? otherPresences.concat({ feed, tunnels, lastSeen, machine }) : otherPresences
     if (tunnels === 0) row.mergeLastKnown(lastSeen)
@@ -241,7 +248,7 @@ export class AgentTable {
     }
   }
 
-  /** Drops the agents with ordinary tokens that have been offline for longer than `rememberMs`. */
+  /** Evicts non-enrolled agents that have been offline for longer than `rememberMs`. */
   evictExpired(nowMs: number): void {
     for (const row of this.offlineRows) {
       if (nowMs - (row.lastKnown?.atMs ?? 0) > this.rememberMs) this.drop(row)

@@ -17,7 +17,7 @@ function tunnelOf({ machine, address = '192.0.2.1', open = 100, quiet = 1, isSta
     openedMs: performance.now() - open * 1_000,
     heardMs: performance.now() - quiet * 1_000,
     isStaying,
-    record: () => ({ connectedAtMs: 1 }),
+    stats: () => ({ connectedAtMs: 1 }),
   }
 }
 
@@ -45,13 +45,13 @@ function cluster(size) {
 const OTHER = '192.0.2.2'
 
 test.each([
-  ['a copy', true, { machine: 'a' }, { machine: 'b', open: 17 }],
-  ['a copy of the folder', true, { machine: 'a--x' }, { machine: 'a--y' }],
-  ['a copy without an id', true, { machine: 'a' }, { machine: '' }],
-  ['two addresses without ids', true, { machine: '' }, { machine: '', address: OTHER }],
-  ['one address without ids', false, { machine: '' }, { machine: '' }],
+  ['a cloned agent', true, { machine: 'a' }, { machine: 'b', open: 17 }],
+  ['a copied state directory', true, { machine: 'a--x' }, { machine: 'a--y' }],
+  ['a clone without a machine ID', true, { machine: 'a' }, { machine: '' }],
+  ['two addresses without machine IDs', true, { machine: '' }, { machine: '', address: OTHER }],
+  ['one address without machine IDs', false, { machine: '' }, { machine: '' }],
   ['two addresses of one machine', false, { machine: 'a' }, { machine: 'a', address: OTHER }],
-  ['a successor that starts early', false, { machine: 'a' }, { machine: 'b', open: 14 }],
+  ['a replacement that starts early', false, { machine: 'a' }, { machine: 'b', open: 14 }],
   ['a dead tunnel', false, { machine: 'a', quiet: 39 }, { machine: 'b', open: 35 }],
   [
     'a tunnel that drains or is silent',
@@ -59,8 +59,8 @@ test.each([
     { machine: 'a', isStaying: false },
     { machine: 'b' },
   ],
-  ['a token from a node of 0.3.0', false, { machine: 'a' }, { machine: undefined }],
-  ['an agent of 0.3.0 on the same folder', false, { machine: 'a--x' }, { machine: 'a' }],
+  ['a token from a 0.3.0 node', false, { machine: 'a' }, { machine: undefined }],
+  ['a 0.3.0 agent in the same directory', false, { machine: 'a--x' }, { machine: 'a' }],
 ])('DuplicateDetector: %s is a duplicate: %s', async (_, isDuplicate, ...tunnels) => {
   for (const size of [1, 2]) {
     const { open, round, raised } = cluster(size)
@@ -70,7 +70,7 @@ test.each([
   }
 })
 
-test('DuplicateDetector: marks a clone from the token renewal that identifies its machine until it disconnects', async () => {
+test('DuplicateDetector: flags a cloned agent once a token renewal identifies its machine, and clears the flag when it disconnects', async () => {
   const { open, round, raised } = cluster(2)
   const first = tunnelOf({ machine: undefined })
   open(0, first)

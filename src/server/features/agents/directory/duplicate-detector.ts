@@ -8,9 +8,7 @@ import type { AgentRow, AgentTable } from './agent-table.ts'
 import { splitListedId } from './last-seen.ts'
 import { areDifferentMachines, type MachineSpan } from './machines.ts'
 
-/**
- * RPC that asks each process of a node which machines the given agents (`listedId`) connect from.
- */
+/** RPC that asks each process of a node which machines the given agents are connected from. */
 export const MACHINES_CALL = defineCall<readonly unknown[], readonly MachineSpan[]>({
   name: 'agents.machines',
   parse: (ids) => (Array.isArray(ids) ? ids : undefined),
@@ -18,8 +16,8 @@ export const MACHINES_CALL = defineCall<readonly unknown[], readonly MachineSpan
 })
 
 /**
- * How long two machines must be active at the same time to count as duplicates. This allows a
- * replacement machine to start a little early.
+ * How long two machines must be active at the same time to count as duplicates. This tolerates a
+ * short overlap when a machine is replaced.
  */
 const OVERLAP_MIN_MS = 15_000
 
@@ -45,7 +43,7 @@ const REPORTED_MAX = 10_000
 export class DuplicateDetector {
   private readonly node: Pick<NodeServices, 'calls' | 'events' | 'logger'>
   private readonly agents: AgentTable
-  /** An agent is reported at most once a day. */
+  /** Limits reports to one per agent per day. */
   private readonly reported = new RepeatFilter(DAY_MS, REPORTED_MAX)
 
   constructor(node: DuplicateDetector['node'], agents: AgentTable) {
@@ -64,7 +62,8 @@ export class DuplicateDetector {
       const ids = rows.map(({ id }) => id)
       const spans = (await gather(this.node.calls, nodeIds, MACHINES_CALL, ids)).results.flat()
       for (const row of rows) {
-        // A known duplicate stays marked while its tunnels move to other nodes.
+        // An agent that is already marked as duplicated needs no minimum overlap, so it stays
+        // marked when its tunnels reconnect to other nodes.
         const overlapMs = row.isDuplicated ? Number.NEGATIVE_INFINITY : OVERLAP_MIN_MS
         const agentSpans = spans.filter(({ id }) => id === row.id)
         const pair = findOverlappingPair(agentSpans, overlapMs)

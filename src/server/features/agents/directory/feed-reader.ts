@@ -15,8 +15,8 @@ export const CHANGES_CALL = defineCall<FeedCursors, readonly FeedPage[]>({
 })
 
 /**
- * The maximum number of pages per read from one node, so that the read finishes even if changes
- * keep coming.
+ * The maximum number of pages fetched from a node in one read. Ensures that the read finishes even
+ * under a constant stream of changes.
  */
 const PAGES_MAX = 1_000
 
@@ -25,16 +25,17 @@ interface NodeFeeds {
   readonly feeds: Map<string, AgentFeed & { serial: number }>
   /** The read in flight, if any. */
   reading: Promise<void> | undefined
-  /** Why the node's feeds are not up to date; undefined if they are. */
+  /** Why the node's change feeds could not be read, or undefined if they are up to date. */
   error: string | undefined
 }
 
 /**
- * Reads the feeds of all processes in the cluster (local-agents.ts) into the AgentTable.
+ * Polls the agent change feeds of all processes in the cluster (local-agents.ts) and applies them
+ * to the AgentTable.
  *
- * Each response from a node has one page per feed. A feed that is missing from the response has
- * closed, because its process died or started a new feed. The feeds of an unreachable node are
- * closed too, and are read again from the start when the node comes back.
+ * A node's response has one page per feed. A feed that is missing from the response is treated as
+ * closed: its process has died or started a new feed. The feeds of an unreachable node are also
+ * closed, and are read from the start when the node comes back.
  */
 export class FeedReader {
   private readonly cluster: ClusterTable
@@ -88,8 +89,8 @@ export class FeedReader {
       const pages = await this.calls.call(nodeId, CHANGES_CALL, cursors)
       for (const page of pages) this.applyPage(node, page)
       if (pages.some(({ hasMore }) => hasMore)) {
-        // An RPC to the local node does no I/O, so without this the loop would block the event
-        // loop.
+        // Yield to the event loop. An RPC to the local node does no I/O, so this loop would
+        // otherwise block it.
         await new Promise(setImmediate)
         continue
       }

@@ -4,11 +4,17 @@ import { agentKey } from '../agent-record.ts'
 import type { AgentRow, AgentTable } from './agent-table.ts'
 import { LAST_SEEN, type LastSeen, takeFitting, splitListedId } from './last-seen.ts'
 
-/** The limits for one write. The byte limit is far below the RPC size limit. */
+/**
+ * The maximum number of records and bytes per write. The byte limit is far below the RPC size
+ * limit.
+ */
 const BATCH_SIZE = 500
 const BATCH_BYTES = 1024 * 1024
 
-/** An offline agent is saved only after this delay, so that a quick reconnect causes no write. */
+/**
+ * How long an agent must be offline before its last-seen time is saved, so that a quick reconnect
+ * causes no write.
+ */
 const OFFLINE_DELAY_MS = 60_000
 
 /**
@@ -25,7 +31,10 @@ type RecordChange = readonly [key: string, RecordUpdate<LastSeen>]
  * nodes. If all nodes crash, an agent that was online shows the time of its last refresh.
  */
 export class LastSeenSaver {
-  /** The keys of LAST_SEEN records whose agents have been cleared. The next save deletes them. */
+  /**
+   * The keys of LAST_SEEN records whose agents have been deleted. The next save removes these
+   * records.
+   */
   readonly orphans = new Set<string>()
   private readonly agents: AgentTable
   private readonly records: Pick<RecordStore, 'putAll'>
@@ -36,8 +45,8 @@ export class LastSeenSaver {
   }
 
   /**
-   * Writes one batch, oldest records first, and returns whether more are due. Skips agents that
-   * went offline less than `goneMs` ago. Rejects if `RecordStore.putAll` does.
+   * Writes one batch of records, least recently saved first, and returns whether more are due.
+   * Skips agents that went offline less than `offlineDelayMs` ago. Rejects if the write fails.
    */
   async save(nowMs: number, goneMs = OFFLINE_DELAY_MS): Promise<boolean> {
     const refreshMs = Math.max(REFRESH_INTERVAL_MS, this.agents.size * REFRESH_PER_AGENT_MS)

@@ -5,8 +5,9 @@ import type { AgentName } from '../agent-record.ts'
 /** When an agent was last seen, and what its tunnels announced at that time. */
 export interface LastSeen {
   /**
-   * For closed tunnels, when the last one closed. For open tunnels, a feed holds the time when the
-   * newest one opened, and a record holds the time when it was saved.
+   * The last-seen time. For an offline agent, this is when its last tunnel closed. For an online
+   * agent, it is when the newest tunnel opened (in a change feed) or when the entry was saved (in a
+   * record).
    */
   readonly atMs: number
   readonly version: string
@@ -27,8 +28,8 @@ const LISTENERS_MAX = 100
 const LISTENERS_BYTES_MAX = 24 * 1024
 
 /**
- * Tunnels that close within this window are treated as closing together. An offline agent is
- * therefore listed with all the endpoints that it last served, not just the endpoint of its last
+ * Tunnels that close within this time window are merged into one last-seen entry. An offline agent
+ * is therefore listed with all the endpoints that it served, not just the endpoint of its last
  * tunnel.
  */
 export const MERGE_WINDOW_MS = 60_000
@@ -57,15 +58,16 @@ export const LAST_SEEN = defineRecordKind<LastSeen>({
 })
 
 /**
- * The identity of a listed agent. An agent with an ordinary token can announce any name, even an
- * enrolled agent's, so `isEnrolled` is part of the identity.
+ * Identifies an agent in the agent list. A non-enrolled agent can announce any name, even that of
+ * an enrolled agent, so `isEnrolled` is part of the identity.
  */
 interface ListedName extends AgentName {
   readonly isEnrolled: boolean
 }
 
 /**
- * Returns the key of a listed agent. Keys sort by name. No part may contain a control character.
+ * Returns an agent's unique ID in the agent list. IDs sort by agent name. The name and tenant ID
+ * must not contain control characters.
  */
 export function listedId({ name, tenantId, isEnrolled }: ListedName): string {
   return [name, tenantId, isEnrolled ? 'enrolled' : 'other'].join('\n')
@@ -77,8 +79,8 @@ export function splitListedId(id: string): ListedName {
 }
 
 /**
- * Returns the later of two entries. If they are at most `withinMs` apart, their listeners are
- * merged.
+ * Returns the more recent of two last-seen entries. If they are at most `withinMs` apart, their
+ * listeners are merged.
  */
 export function mergeLastSeen(
   current: LastSeen | undefined,

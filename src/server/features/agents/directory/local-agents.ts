@@ -16,14 +16,14 @@ import { getMachineId, type MachineSpan, summarizeMachines } from './machines.ts
 
 /** One feed entry: the current state of an agent on one process. Sent between nodes. */
 export interface AgentFeedEntry {
-  /** The agent's `listedId`. */
+  /** The agent's unique ID in the agent list (see `toListedId`). */
   readonly id: string
   readonly serial: number
-  /** 0 if the agent has disconnected from this process. */
+  /** The number of open tunnels; 0 if the agent has disconnected from this process. */
   readonly tunnels: number
   /** The last-seen state. The property keeps this name for compatibility with 0.3.0 nodes. */
   readonly sighting: LastSeen
-  /** The result of `summarizeMachines` for the agent's tunnels. */
+  /** The ID of the machine that the agent's tunnels come from, or SEVERAL_MACHINES. */
   readonly machine?: string | undefined
 }
 
@@ -40,13 +40,13 @@ export type FeedCursors = Readonly<Record<string, unknown>>
 interface LocalAgent {
   readonly tunnels: Set<Tunnel>
   serial: number
-  /** What the most recently closed tunnels had announced. */
+  /** The last-seen state from the agent's most recently closed tunnels. */
   lastClosed: LastSeen | undefined
 }
 
 /**
- * The maximum number of disconnected agents that a feed retains so that readers learn of the
- * disconnects.
+ * The maximum number of disconnected agents kept in the change feed. They are kept so that readers
+ * can see the disconnects.
  */
 const DISCONNECTED_MAX = 20_000
 
@@ -67,9 +67,12 @@ const MACHINES_MAX = 8
  */
 export class LocalAgents {
   private feedId = randomUUID()
-  /** Keyed by `listedId`, in serial number order. */
+  /** The feed entries by agent ID, in serial number order. */
   private readonly entries = new Map<string, LocalAgent>()
-  /** Tunnels of enrolled agents whose token has no machine ID. A renewed token may add one. */
+  /**
+   * The tunnels of enrolled agents whose token has no machine ID. A renewed token may include a
+   * machine ID.
+   */
   private readonly tunnelsWithoutMachine = new Set<Tunnel>()
   private serial = 0
   private disconnectedCount = 0
@@ -119,11 +122,11 @@ export class LocalAgents {
     })
   }
 
-  /** Returns the machines from which the given agents have tunnels that accept requests. */
+  /** Returns the machines that the given agents are connected from. Ignores draining tunnels. */
   machines(ids: readonly unknown[], nowMs: number): MachineSpan[] {
     return ids.map(String).flatMap((id) => {
       const spans = new Map<string, MachineSpan>()
-      // The oldest tunnel comes first.
+      // Tunnels are iterated oldest first.
       for (const tunnel of this.entries.get(id)?.tunnels ?? []) {
         const machine = getTunnelMachine(tunnel)
         if (machine === undefined || !tunnel.isStaying) continue
@@ -171,8 +174,8 @@ export class LocalAgents {
   }
 
   /**
-   * Drops the disconnected agents. A reader may not have seen all of those disconnects, so the feed
-   * gets a new ID. Readers then read it from the start and close all tunnels of the old feed.
+   * Evicts all disconnected agents and gives the feed a new ID. The new ID forces a full resync,
+   * since readers may have missed some of the disconnects.
    */
   private restartFeed(): void {
     for (const [id, { tunnels }] of this.entries) if (tunnels.size === 0) this.entries.delete(id)
@@ -182,8 +185,8 @@ export class LocalAgents {
 }
 
 /**
- * Returns the `listedId` of a tunnel's agent. Go Piko agents announce no name, so they are listed
- * by address.
+ * Returns the agent list ID of a tunnel's agent. Go Piko agents announce no name, so they are
+ * listed by IP address.
  */
 function getListedId(tunnel: Tunnel): string {
   const { grant, agent, tenantId } = tunnel

@@ -1,8 +1,8 @@
 /** The time span during which one process has seen a machine active. Sent between nodes. */
 export interface MachineSpan {
-  /** The agent's `listedId`. */
+  /** The agent's unique ID in the agent list (see `toListedId`). */
   readonly id: string
-  /** See `getMachineId`. */
+  /** The machine ID (see `getMachineId`). */
   readonly machine: string
   readonly address: string
   /** The time since the machine's oldest tunnel opened. */
@@ -11,7 +11,9 @@ export interface MachineSpan {
   readonly quietForMs: number
 }
 
-/** A feed's `machine` value when an agent's tunnels to one process come from several machines. */
+/**
+ * The placeholder machine ID for an agent whose tunnels to one process come from several machines.
+ */
 export const SEVERAL_MACHINES = '*'
 
 /**
@@ -25,16 +27,17 @@ export function getMachineId(claimed: string | undefined, address: string): stri
 }
 
 /**
- * Whether two IDs refer to different machines. Agents append `--` and a suffix for their directory.
- * 0.3.0 agents do not, and may run alongside a newer agent during an upgrade.
+ * Whether two machine IDs refer to different machines. Agents newer than 0.3.0 append `--` and a
+ * directory-specific suffix to the ID. An ID without the suffix matches the same ID with one,
+ * because an old and a new agent may run side by side during an upgrade.
  */
 export function areDifferentMachines(a: string, b: string): boolean {
   return a !== b && !a.startsWith(`${b}--`) && !b.startsWith(`${a}--`)
 }
 
 /**
- * Returns the single machine in the list, SEVERAL_MACHINES if they differ, or undefined if none is
- * known.
+ * Returns the machine ID shared by all entries, SEVERAL_MACHINES if they differ, or undefined if no
+ * ID is known.
  */
 export function summarizeMachines(machines: readonly (string | undefined)[]): string | undefined {
   const machineIds = machines.filter((machine) => machine !== undefined)

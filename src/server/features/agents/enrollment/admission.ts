@@ -14,18 +14,21 @@ import type { EndpointConflict } from './served-endpoints.ts'
 export interface EnrollmentRequest {
   readonly name: string
   readonly publicKey: string
-  /** Undefined if the agent sent no join key. */
+  /** The hash of the join key, or undefined if the agent sent none. */
   readonly joinKeyHash?: string | undefined
   readonly address: string
   readonly platform?: string | undefined
   /** Set if the agent claims to have been enrolled before. */
   readonly receipt?: Receipt | undefined
-  /** Set when an operator approves a candidate: that candidate's `agentKey`. */
+  /**
+   * The `agentKey` of a pending enrollment. Set only when an operator is approving that enrollment.
+   */
   readonly approved?: string | undefined
 }
 
 /**
- * Why an agent is denied a token. The agent retries if Retry-After is set, and gives up otherwise.
+ * The error response to a token request. The agent retries if Retry-After is set, and gives up
+ * otherwise.
  */
 export type Refusal = Pick<LocalReply, 'status' | 'error' | 'headers'>
 
@@ -39,13 +42,13 @@ export function forbidden(error: string): Refusal {
 
 /** The record to write for an accepted enrollment request. */
 export interface Admission extends EnrolledAgent, Pick<Candidate, 'replaces'> {
-  /** If true, the record goes on the waiting list and the agent is not enrolled yet. */
+  /** If true, the agent is not enrolled yet, and the record is stored as awaiting approval. */
   readonly isCandidate?: boolean
 }
 
 interface AdmissionContext {
   readonly agentIndex: AgentIndex
-  /** Undefined if the join key or its tenant does not exist. */
+  /** The join key sent by the agent, or undefined if the key or its tenant does not exist. */
   readonly joinKey: JoinKey | undefined
   readonly countUses: (joinKeyId: string) => number
   readonly getCandidate: (key: string) => Candidate | undefined
@@ -53,7 +56,7 @@ interface AdmissionContext {
   readonly findConflict: (request: EnrolledAgent) => EndpointConflict | undefined
   /** Whether the enrolled agent with this public key has no tunnel on any node. */
   readonly isOffline: (publicKey: string) => boolean
-  /** Whether an operator has recently cleared this key pair. */
+  /** Whether an operator has recently deleted the agent with this public key. */
   readonly isCleared: (publicKey: string) => boolean
   /** Looks up a tenant ('' for none). Returns undefined if agents cannot enroll there. */
   readonly findTenant: (id: string) => { readonly incarnation: string | undefined } | undefined
@@ -61,12 +64,12 @@ interface AdmissionContext {
 }
 
 /**
- * Decides an enrollment request for a new key pair. Has no side effects on the records.
+ * Decides whether to accept an enrollment request for a new key pair. Does not write any records.
  *
- *     join key   name       outcome
- *     valid      free       enrolled; pending if the key needs approval or an endpoint is in use
- *     valid      enrolled   re-imaged, if the key permits that: enrolled, or a candidate
- *     other      free       with a receipt, treated as forgotten: a candidate
+ *     join key   agent name   outcome
+ *     valid      available    enrolled; needs approval if the key says so or an endpoint is in use
+ *     valid      taken        re-imaged device, if the key permits: enrolled, or needs approval
+ *     invalid    available    needs approval, if a receipt shows an earlier enrollment
  */
 export function admit(request: EnrollmentRequest, context: AdmissionContext): Admission | Refusal {
   const { name, joinKeyHash, approved } = request
@@ -75,8 +78,8 @@ export function admit(request: EnrollmentRequest, context: AdmissionContext): Ad
     admitForgotten(request, context) ?? forbidden(error)
   if (approved !== undefined) return admitApproved(request, approved, context)
   if (joinKeyHash === undefined && request.receipt === undefined) {
-    // This is how `piko doctor` probes. Report an existing waiting list entry, but do not create or
-    // renew one.
+    // A request with no join key and no receipt is a probe from `piko doctor`. Report whether the
+    // agent is awaiting approval, but do not create or renew an approval request.
     const candidate = context.findCandidateByPublicKey(request.publicKey)
     if (candidate !== undefined) return waitingRefusal(candidate.agent)
   }
@@ -114,8 +117,8 @@ function admitNew(request: EnrollmentRequest, joinKey: JoinKey, context: Admissi
 }
 
 /**
- * Handles a re-imaged device. Only the key pair changes: the name keeps its labels, patterns and
- * join key, so no join key use is consumed.
+ * Re-enrolls a re-imaged device. Only the key pair changes: the agent keeps its labels, endpoint
+ * patterns and join key, so no join key use is consumed.
  */
 function admitReimaged(
   request: EnrollmentRequest,
@@ -132,7 +135,8 @@ function admitReimaged(
   const { key, agent } = existing
   const replaces = agent.publicKey
   if (!context.isOffline(replaces)) return stillOnlineRefusal(name)
-  // A request with a receipt comes from the old device, which must not displace its replacement.
+  // Only the old device has an enrollment receipt. It needs approval, so that it cannot displace
+  // its replacement.
   if (reenroll === 'allow' && agent.state === 'approved' && receipt === undefined) {
     return { key, agent: { ...agent, publicKey }, replaces }
   }
@@ -141,8 +145,9 @@ function admitReimaged(
 }
 
 /**
- * Handles an agent that claims the cluster has forgotten it. Returns undefined if it cannot become
- * a candidate; an unauthenticated client is not told why.
+ * Handles an agent that claims the cluster has lost its enrollment record. Returns undefined if the
+ * agent cannot be queued for approval. The reason is not disclosed, because the client is
+ * unauthenticated.
  */
 function admitForgotten(request: EnrollmentRequest, context: AdmissionContext) {
   const { name, publicKey, receipt } = request
@@ -163,8 +168,8 @@ function admitForgotten(request: EnrollmentRequest, context: AdmissionContext) {
 }
 
 /**
- * Handles an operator's approval. Revalidates the candidate, because the cluster may have changed
- * while it waited.
+ * Handles an operator's approval. Revalidates the request, because the cluster state may have
+ * changed while it was pending.
  */
 function admitApproved(
   { name, publicKey }: EnrollmentRequest,
@@ -214,8 +219,8 @@ const CAUSE_MESSAGES = {
 } as const satisfies Record<PendingApproval['cause'], string>
 
 /**
- * Builds the refusal that tells an agent why it is pending, including the fingerprint by which an
- * operator can identify it.
+ * Builds the error response for an agent that is awaiting approval. It includes the key
+ * fingerprint, which an operator uses to identify the agent.
  */
 export function waitingRefusal({ publicKey, waiting }: EnrolledAgent['agent']): Refusal {
   const { cause = 'new', contested } = waiting ?? {}

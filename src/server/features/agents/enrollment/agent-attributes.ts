@@ -2,7 +2,8 @@ import { isLabel, LABELS_MAX } from '../../../../protocol/agent-announcement.ts'
 import { endpointIdError } from '../../../../net/endpoint-id.ts'
 
 /**
- * The maximum number of patterns per agent, including shared ones. Every token carries all of them.
+ * The maximum number of endpoint patterns per agent, including shared ones. Limited because every
+ * agent token contains all of them.
  */
 export const PATTERNS_MAX = 16
 

@@ -23,9 +23,14 @@ export class AgentIndex {
   private readonly agents = new Map<string, AgentRecord>()
   private readonly keysByPublicKey = new Map<string, string>()
   private readonly countsByJoinKey = new Map<string, number>()
-  /** The number of agents that hold each shared pattern, keyed by `toSharedKey`. */
+  /**
+   * The number of agents that have each shared endpoint pattern, keyed by join key ID and pattern.
+   */
   private readonly sharedCounts = new Map<string, number>()
-  /** Undefined in workers, which never decide enrollments. */
+  /**
+   * The endpoint patterns of all agents, for overlap checks. Undefined in workers, which never
+   * process enrollments.
+   */
   private readonly claims: EndpointClaims | undefined
 
   constructor(tenants: TenantDirectory, isPrimary: boolean) {
@@ -67,7 +72,10 @@ export class AgentIndex {
     this.updateCounts({ key, agent }, 1)
   }
 
-  /** Returns the first pattern of a new or changed agent that overlaps another agent's pattern. */
+  /**
+   * Returns the first endpoint pattern of a new or changed agent that overlaps another agent's
+   * pattern.
+   */
   findOverlap(enrolled: EnrolledAgent): string | undefined {
     const { key } = enrolled
     const previous = this.agents.get(key)
@@ -79,7 +87,10 @@ export class AgentIndex {
     return overlap
   }
 
-  /** Returns an agent's patterns, except those already shared among agents of its join key. */
+  /**
+   * Returns an agent's endpoint patterns, except those already shared by other agents enrolled with
+   * the same join key.
+   */
   getUnsharedPatterns(enrolled: EnrolledAgent): readonly string[] {
     const { listen, shared = [] } = enrolled.agent
     return listen.filter(
@@ -89,9 +100,9 @@ export class AgentIndex {
   }
 
   /**
-   * Returns a function that counts a join key's uses. No counter is stored: the count is the number
-   * of agents plus CLEARED records that refer to the key. The function reflects later changes to
-   * this index, but not to the CLEARED records.
+   * Returns a function that counts how often a join key has been used. The count is derived, not
+   * stored: it is the number of current and deleted (CLEARED) agents that enrolled with the key.
+   * The function sees later changes to this index, but uses a snapshot of the CLEARED records.
    */
   createUseCounter(records: Pick<RecordStore, 'list'>): (joinKeyId: string) => number {
     const cleared = new Map<string, number>()
@@ -107,8 +118,8 @@ export class AgentIndex {
   }
 
   /**
-   * Qualifies a pattern with its tenant's namespace. Lowercased, because host names are
-   * case-insensitive.
+   * Prefixes an endpoint pattern with its tenant's namespace. The result is lowercase, because host
+   * names are case-insensitive.
    */
   toClaim(key: string, pattern: string): string {
     return formatClaim(this.tenants.getNamespace(splitAgentKey(key).tenantId), pattern)

@@ -47,7 +47,7 @@ const AGENT_PARAMETERS = {
 
 const changeResult = object(
   'ChangedAgent',
-  'The change takes effect on all nodes.',
+  'The result of changing an agent. The change takes effect on all nodes.',
   WRITE_RESULT_PROPERTIES,
 )
 
@@ -64,7 +64,8 @@ const approveAgent = operation({
     key_fingerprint: optional(
       nonEmpty(
         text(
-          'Approve only this key pair; any other results in 409. Required for a forgotten agent.',
+          'Approve the agent only if its key has this fingerprint; otherwise the status is ' +
+            "409. Required if the agent's `cause` is `forgotten`.",
         ),
       ),
     ),
@@ -96,9 +97,9 @@ const changeAgent = operation({
   scope: 'write',
   summary: 'Changes the labels or the endpoints of an enrolled agent.',
   description:
-    "Within 2 s, all nodes close the agent's tunnels that `listen` no longer permits. " +
-    'Endpoints that belong to another agent are rejected with 409, unless their join key ' +
-    'shares them.',
+    "Within 2 s, all nodes close the agent's tunnels to endpoints that are no longer in " +
+      '`listen`. An endpoint that belongs to another agent is rejected with 409, unless the ' +
+      'join key marks it as shared.',
   ...AGENT_PARAMETERS,
   body: object(
     'AgentChange',
@@ -120,8 +121,8 @@ const removeAgent = operation({
   scope: 'write',
   summary: "Revokes an enrolled agent's access.",
   description:
-    "Within 2 s, all nodes close the agent's tunnels. They reject its name and its key pair " +
-    'until the agent is cleared.',
+    "Within 2 s, all nodes close the agent's tunnels. The agent's name and key pair are " +
+      'rejected until the agent is deleted.',
   ...AGENT_PARAMETERS,
   response: changeResult,
   respond: async ({ node }: EnrollmentContext, { params: { name }, query: { tenant: tenantId } }) =>
@@ -135,9 +136,9 @@ const clearAgent = operation({
   scope: 'write',
   summary: 'Deletes an enrolled agent, so that its name and its key pair can enroll again.',
   description:
-    "The agent's tunnels are closed. Its join key use is not refunded. Without a quorum, the " +
-    'agent is only removed and a warning is returned; if it was already removed, the status ' +
-    'is 503.',
+    "Closes the agent's tunnels. The join key's use count does not decrease. Without a " +
+      "quorum, the agent's access is revoked but the agent is not deleted, and a warning is " +
+      'returned. If its access was already revoked, the status is 503.',
   ...AGENT_PARAMETERS,
   response: changeResult,
   respond: async ({ node }: EnrollmentContext, { params: { name }, query: { tenant: tenantId } }) =>
@@ -153,8 +154,8 @@ async function approve(node: NodeServices, key: string, fingerprint: string | un
   const agent = candidate ?? enrolled
   if (agent === undefined) return notEnrolledError(key)
   if (agent.state === 'removed') return removedError(key)
-  // A forgotten agent has presented no join key. Require the fingerprint, so that a script which
-  // approves all pending agents cannot let in an unauthenticated client.
+  // An agent whose record was lost has no valid join key. Require the fingerprint, so that a script
+  // which approves all pending agents cannot let in an unauthenticated client.
   if (agent.waiting?.cause === 'forgotten' && fingerprint === undefined) {
     const hint = "approve it with the key fingerprint from the agent's log"
     return new ApiError(409, `nothing proves that ${key} was enrolled before; ${hint}`)
@@ -169,8 +170,8 @@ async function approve(node: NodeServices, key: string, fingerprint: string | un
 }
 
 /**
- * A candidate does not hold its name or endpoints yet, so it has to be enrolled through the
- * registrar.
+ * Approves an agent that has no AGENT record for its key pair yet. Its name and endpoints are not
+ * reserved, so the enrollment must go through the registrar node.
  */
 async function approveCandidate(node: NodeServices, key: string, agent: AgentRecord) {
   const { publicKey, waiting } = agent
@@ -212,8 +213,8 @@ async function applyChange(
 }
 
 /**
- * Removes an agent. This is a plain write, so it works without a quorum and without the
- * coordinator.
+ * Revokes an agent's access. Uses a plain write instead of consensus, so it works without a quorum
+ * or a coordinator.
  */
 async function remove({ records }: NodeServices, key: string): Promise<WriteResult | ApiError> {
   const put = async (agent: AgentRecord) =>
@@ -230,15 +231,13 @@ async function remove({ records }: NodeServices, key: string): Promise<WriteResu
   if (agent !== undefined) {
     return agent.state === 'removed' && written !== undefined ? written : put(agent)
   }
-  // A forgotten agent's claims are unverified, so its removal reserves no endpoints.
+  // The endpoint patterns in an unapproved request are unverified, so store the removed agent
+  // without any.
   const forgotten = getCandidate(records, key)?.agent
   return written ?? (forgotten ? put({ ...forgotten, listen: [] }) : notEnrolledError(key))
 }
 
-/**
- * Clears an agent, falling back to removing it. Clearing also revokes access, and that part needs
- * no quorum.
- */
+/** Deletes an agent. Without a quorum, falls back to only revoking the agent's access. */
 async function clearOrRemove(node: NodeServices, key: string): Promise<WriteResult | ApiError> {
   try {
     return await clear(node, key)
@@ -248,12 +247,14 @@ async function clearOrRemove(node: NodeServices, key: string): Promise<WriteResu
     if (!lacksQuorum || state === 'removed') throw error
     const removed = await remove(node, key)
     if (removed instanceof ApiError) return removed
-    const warning = `${key} is removed, but its name is not free; clear it again later`
+    const warning = `${key} was removed but not deleted, so its name is still taken; retry clearing it later`
     return { ...removed, warnings: [`${warning}: ${error.message}`] }
   }
 }
 
-/** Clears an agent. This frees its name and undoes a removal, so both writes need a quorum. */
+/**
+ * Deletes an agent. This frees its name and undoes any revocation, so both writes require a quorum.
+ */
 async function clear({ records }: NodeServices, key: string): Promise<WriteResult | ApiError> {
   const { value: agent, nowMs, swap } = await records.readForSwap(AGENT, key)
   if (agent === undefined) {
@@ -261,8 +262,8 @@ async function clear({ records }: NodeServices, key: string): Promise<WriteResul
   }
   const { joinKeyId } = agent
   const joinKeyExpiresAtMs = Math.max(nowMs, records.get(JOIN_KEY, joinKeyId)?.value.endsAtMs ?? 0)
-  // Write CLEARED first, so that a crash between the two writes cannot refund a join key use. The
-  // marker outlives the join key by a day.
+  // Write the CLEARED marker first, so that a crash between the two writes cannot decrease the join
+  // key's use count. The marker expires one day after the join key.
   const marker = { value: { joinKeyId }, expiresAtMs: joinKeyExpiresAtMs + DAY_MS }
   const marked = await records.compareAndSet(CLEARED, enrollmentId({ key, agent }), () => marker)
   const cleared = marked && (await swap({ step: VERSION_STEPS.clear }))

@@ -20,7 +20,7 @@ interface AgentClaims extends Readonly<Record<string, unknown>> {
     readonly listen: readonly string[]
     readonly tenant_id?: string
     readonly public_key: string
-    /** Omitted by 0.3.0 nodes. */
+    /** The agent's machine ID. Omitted by 0.3.0 nodes. */
     readonly machine?: string
   }
 }
@@ -52,8 +52,8 @@ export function signAgentToken(
 }
 
 /**
- * The signing key or the agent's record may not have been replicated to this node yet. The agent
- * retries.
+ * The result for a token that cannot be verified yet, because its signing key or agent record may
+ * not have been replicated to this node. The agent retries.
  */
 const TOO_EARLY: Verdict = { refused: 'early-token' }
 

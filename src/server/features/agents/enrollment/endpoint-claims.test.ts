@@ -11,7 +11,7 @@ function overlap(one: string, other: string): boolean {
   return ids.some((id) => matches(one, id) && matches(other, id))
 }
 
-test('EndpointClaims: matches a brute-force comparison as patterns are added and deleted', () => {
+test('EndpointClaims: agrees with a brute-force implementation as patterns are added and deleted', () => {
   const step = fc.tuple(fc.constantFrom('add', 'delete', 'ask'), pattern, fc.nat())
   fc.assert(
     fc.property(fc.array(step, { size: 'medium' }), (steps) => {
@@ -25,7 +25,7 @@ test('EndpointClaims: matches a brute-force comparison as patterns are added and
   )
 })
 
-test('EndpointClaims: handles a large batch of additions', () => {
+test('EndpointClaims: supports adding a large batch of endpoint patterns', () => {
   const claims = new EndpointClaims()
   for (const site of ['south', 'north']) {
     for (let i = 999; i >= 0; i--) claims.add(`${site}-${i}`)

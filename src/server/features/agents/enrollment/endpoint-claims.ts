@@ -12,13 +12,13 @@ const INSERTS_MAX = 128
  */
 export class EndpointClaims {
   /**
-   * The number of agents that hold each pattern. Two can hold it if both sides of a network
-   * partition assigned it.
+   * The number of agents that have each pattern. It can exceed 1 if both sides of a network
+   * partition assigned the pattern.
    */
   private readonly counts = new Map<string, number>()
   /**
-   * The patterns in sorted order, for the binary search. Updated lazily on search, so nodes that
-   * never decide enrollments never sort. It may still contain deleted patterns; `counts` is
+   * The patterns in sorted order, for binary search. Sorted lazily on the first search, so nodes
+   * that never process enrollments never sort. May still contain deleted patterns; `counts` is
    * authoritative.
    */
   private sorted: string[] = []

@@ -39,7 +39,10 @@ interface LedgerEntry extends EnrolledAgent {
   readonly presented?: string | undefined
 }
 
-/** The ledger's value: the most recently accepted enrollments, and the node that decided them. */
+/**
+ * The value of the ledger record: the latest batch of accepted enrollments, and the node that
+ * accepted them.
+ */
 interface LedgerBatch {
   readonly nodeId: string
   readonly entries: readonly LedgerEntry[]
@@ -48,7 +51,7 @@ interface LedgerBatch {
 const parseBatch = shapeValidator({ nodeId: 'text', entries: 'list' })
 const parseEntry = shapeValidator({ key: 'text', agent: 'object', address: 'text' })
 
-/** The ledger, which is a single record with the key `last`. */
+/** The enrollment write-ahead log: a single record with the key `last`. */
 export const ENROLLMENT_LEDGER = defineRecordKind<LedgerBatch>({
   name: 'enrollment-ledger',
   parse: (value) => {
@@ -61,25 +64,23 @@ export const ENROLLMENT_LEDGER = defineRecordKind<LedgerBatch>({
 })
 
 /**
- * The TTL of a batch in the ledger. A batch must expire before the CLEARED record of any of its
- * agents does (after a day or more). Otherwise a cleared agent's entry would look unapplied and be
- * written again. An entry that expires unapplied is harmless, because its agent was never told that
- * it is enrolled.
+ * The TTL of a batch in the ledger. It must be shorter than the lifetime of a CLEARED marker (a day
+ * or more), or a deleted agent's entry would look unapplied and be written again. An entry that
+ * expires before it is applied does no harm, because its agent never received a success response.
  */
 const BATCH_TTL_MS = 3_600_000
-/**
- * A batch accepts no more entries once it reaches this size, so that it always fits in a record.
- */
+/** The maximum size of a batch of enrollments, which must fit in a single record. */
 const BATCH_BYTES = 32_768
 /** How many times `enroll` attempts the compare-and-set before giving up. */
 const ATTEMPTS_MAX = 5
 
 /**
- * One element per decided request, in order: its refusal, or undefined if the agent is enrolled.
+ * The result of each processed enrollment request, in order: an error response, or undefined if the
+ * agent is enrolled.
  */
 type Outcomes = readonly (Refusal | undefined)[]
 
-/** Undefined if the key pair is already enrolled. */
+/** The decision on one enrollment request. Undefined if the key pair is already enrolled. */
 type Decision = Admission | Refusal | undefined
 
 /**
@@ -118,8 +119,8 @@ export class EnrollmentLedger {
   }
 
   /**
-   * Returns the refusal for a request that is already on the waiting list and needs no new decision
-   * yet.
+   * Returns the cached "awaiting approval" response for a repeated request, or undefined if the
+   * request must be processed again.
    */
   getPendingRefusal(request: EnrollmentRequest): Refusal | undefined {
     const { name, receipt, approved } = request
@@ -133,9 +134,10 @@ export class EnrollmentLedger {
   }
 
   /**
-   * Decides as many requests from the start of the list as fit in one batch. Resolves once the
-   * records of the accepted ones are written. Rejects if a write or an RPC fails, or if other nodes
-   * keep winning the swap; a batch that is already in the ledger then still takes effect.
+   * Processes as many requests from the start of the list as fit in one batch. Resolves once the
+   * accepted agents' records are written. Rejects if a write or an RPC fails, or if the
+   * compare-and-set keeps conflicting with other nodes. A batch that is already in the ledger still
+   * takes effect after a rejection.
    */
   async enroll(requests: readonly EnrollmentRequest[]): Promise<Outcomes> {
     const { records, nodeId } = this.node
@@ -153,13 +155,10 @@ export class EnrollmentLedger {
       await this.applyEntries(entries)
       return this.toOutcomes(requests, decisions, nowMs)
     }
-    throw new RecordError('not-confirmed', 'another node enrolls agents at the same time')
+    throw new RecordError('not-confirmed', 'another node is enrolling agents at the same time')
   }
 
-  /**
-   * Among the agents that the requests might replace, returns the public keys of those with no
-   * tunnel.
-   */
+  /** Returns the public keys of the offline agents that these requests would replace. */
   private async findOfflineKeys(
     requests: readonly EnrollmentRequest[],
   ): Promise<ReadonlySet<string>> {
@@ -179,7 +178,8 @@ export class EnrollmentLedger {
   }
 
   /**
-   * Runs `admit` on each request in turn. A key pair that is already enrolled needs no new entry.
+   * Decides each enrollment request in order. A key pair that is already enrolled needs no new
+   * ledger entry.
    */
   private decide(
     requests: readonly EnrollmentRequest[],
@@ -206,8 +206,8 @@ export class EnrollmentLedger {
         replaces && (joinKeyHash ? joinKeyId(joinKeyHash) : context.getCandidate(key)?.presented)
       entries.push({ key, agent, address, ...(replaces && { replaces, presented }) })
       byteLength += Buffer.byteLength(JSON.stringify(entries.at(-1)))
-      // Add the agent to the index temporarily, so that later requests in this batch see it. This
-      // is rolled back below; the agent is added for real when its record is written.
+      // Add the agent to the index temporarily, so that later requests in this batch see it. The
+      // change is rolled back below, and becomes permanent when the agent's record is written.
       previousAgents.set(key, agentIndex.get(key))
       agentIndex.set(key, agent)
     }
@@ -244,8 +244,8 @@ export class EnrollmentLedger {
   }
 
   /**
-   * Converts decisions to outcomes. Candidates are added to the waiting list one at a time, so that
-   * its limits are enforced for each.
+   * Converts enrollment decisions to responses. Agents that need approval are added to the waiting
+   * list one at a time, so that its size limits are checked for each.
    */
   private async toOutcomes(
     requests: readonly EnrollmentRequest[],
@@ -275,9 +275,8 @@ export class EnrollmentLedger {
   }
 
   /**
-   * Whether the entry's AGENT record still has to be written. A cleared agent must not be
-   * recreated, even if the clock has just jumped past the expiry of its CLEARED marker. Nor must an
-   * agent of a deleted tenant.
+   * Whether the entry's AGENT record still has to be written. False for a deleted agent, even if a
+   * clock jump has just expired its CLEARED marker. Also false if the agent's tenant was deleted.
    */
   private isUnapplied(entry: LedgerEntry): boolean {
     const { records, tenants } = this.node
@@ -296,7 +295,10 @@ export class EnrollmentLedger {
     return current?.publicKey === replaces && current?.state !== 'removed'
   }
 
-  /** Writes the missing AGENT records. The node whose write succeeds reports the enrollment. */
+  /**
+   * Writes the AGENT records that are still missing. The node whose write succeeds emits the
+   * enrollment event.
+   */
   private async applyEntries(entries: readonly LedgerEntry[]): Promise<void> {
     const { records } = this.node
     const write = async (entry: LedgerEntry): Promise<void> => {
@@ -333,8 +335,8 @@ export class EnrollmentLedger {
   }
 
   /**
-   * Syncs records from nodes older than 0.4.0. They enroll without a quorum, so they may be the
-   * only nodes that know some of their agents.
+   * Syncs records from nodes older than 0.4.0. Those nodes enroll agents without a quorum, so they
+   * may hold the only copy of an agent's record.
    */
   private async syncFromOlderNodes(): Promise<void> {
     const { records, table } = this.node

@@ -58,8 +58,8 @@ class Enrollment implements FeatureParts {
   private timer: NodeJS.Timeout | undefined
 
   /**
-   * Closes the tunnels of agents that were removed or cleared, whose name now has a different key
-   * pair, or whose patterns no longer cover the endpoint.
+   * Closes agent tunnels that are no longer authorized: the agent was removed or deleted, its key
+   * pair was replaced, or its patterns no longer match the endpoint.
    */
   private readonly closeRevokedTunnels = oncePerMicrotask(() => {
     for (const tunnel of Array.from(this.node.upstream.tunnels.all())) {
@@ -111,16 +111,16 @@ class Enrollment implements FeatureParts {
   }
 
   /**
-   * Rotates the signing key when it is due. Only the registrar node does this, and only if the
-   * cluster uses enrollment. This also creates the first key after restoring a backup without
-   * private keys.
+   * Rotates the token signing key when it is due. Runs only on the registrar node, and only if the
+   * cluster uses enrollment. Also creates the first key after a backup without private keys has
+   * been restored.
    */
   private async rotateIfDue(): Promise<void> {
     const { records, logger } = this.node
     const isInUse = this.agentIndex.size > 0 || records.list(JOIN_KEY).length > 0
     if (isInUse && this.registrar?.isThisNode === true) {
       await this.rotate().catch((error: unknown) => {
-        logger.child('enrollment').warn('signing key not rotated', { reason: describeError(error) })
+        logger.child('enrollment').warn('failed to rotate the signing key', { reason: describeError(error) })
       })
     }
     this.timer?.refresh()

@@ -37,15 +37,16 @@ import { validateAgentAttributes } from './agent-attributes.ts'
 
 const LIFETIME_MAX_MS = 3_660 * DAY_MS
 /**
- * How long an expired key stays listed. During that time, agents that use it are told "expired"
- * rather than "unknown".
+ * How long an expired join key is retained. During that time, agents that use it get an "expired"
+ * error instead of "unknown".
  */
 const EXPIRED_RETENTION_MS = 7 * DAY_MS
 const DEFAULT_LISTEN = ['{name}', '{name}--*']
 
 const NAMES_HELP = 'The allowed agent names: one name, or a prefix ending in `*`.'
 const LISTEN_HELP =
-  "Each agent's endpoints: IDs, or prefixes ending in `*`. `{name}` expands to the agent name."
+  'The endpoints that each agent may listen on: IDs, or prefixes ending in `*`. `{name}` ' +
+    'expands to the agent name.'
 const APPROVE_HELP = "Whether new agents need an operator's approval."
 const SHARED_HELP = 'The endpoints that all agents of this key may serve together, as replicas.'
 const reenrollSchema = stringEnum(
@@ -73,7 +74,7 @@ const joinKeyProperties = {
   expires_at: time('When the key expires. Agents that are already enrolled are not affected.'),
 }
 
-const joinKey = object('JoinKey', 'A key with which agents enroll.', joinKeyProperties)
+const joinKey = object('JoinKey', 'A key that agents use to enroll.', joinKeyProperties)
 
 const joinKeyList = object('JoinKeys', 'The join keys.', {
   join_keys: list('The keys, newest first. A key is deleted a week after it expires.', joinKey),
@@ -85,7 +86,7 @@ const created = object('CreatedJoinKey', 'The new join key.', {
   ...WRITE_RESULT_PROPERTIES,
 })
 
-const request = object('JoinKeyRequest', 'What the join key permits.', {
+const request = object('JoinKeyRequest', 'The settings of the join key to create.', {
   names: nonEmpty(text(NAMES_HELP, { maxLength: 64 })),
   listen: optional(
     nonEmpty(list(`${LISTEN_HELP} Defaults to \`{name}\` and \`{name}--*\`.`, text('A pattern.'))),
@@ -195,7 +196,7 @@ const deleteJoinKey = operation({
   params: { id: text('The ID of the join key.') },
   response: object(
     'DeletedJoinKey',
-    'The key can no longer be used to enroll.',
+    'The result of deleting a join key. The key can no longer be used to enroll.',
     WRITE_RESULT_PROPERTIES,
   ),
   respond: async ({ node: { records } }: JoinKeyContext, { params: { id } }) =>

@@ -7,8 +7,8 @@ import type { RecordStore } from '../../../records/record-store.ts'
 export const REENROLL_POLICIES = ['never', 'approve', 'allow'] as const
 
 /**
- * What a join key permits. The record is immutable; `AgentIndex.createUseCounter` derives the use
- * count.
+ * A join key and what it permits. The record is immutable: the use count is derived from the
+ * enrolled agents, not stored here.
  */
 export interface JoinKey {
   /** The SHA-256 hash of the key, in hex. The key itself is not stored. */
@@ -19,7 +19,7 @@ export interface JoinKey {
   readonly listen: readonly string[]
   /** Endpoint patterns that all agents of this key may listen on. */
   readonly shared?: readonly string[] | undefined
-  /** One of REENROLL_POLICIES. Read it with `getReenrollPolicy`. */
+  /** The re-enrollment policy, one of REENROLL_POLICIES. Read it with `getReenrollPolicy`. */
   readonly reenroll?: string | undefined
   /** The maximum number of agents that may enroll. */
   readonly uses: number
@@ -60,8 +60,8 @@ export const JOIN_KEY = defineRecordKind<JoinKey>({
 })
 
 /**
- * Marks an enrollment whose AGENT record an operator has deleted, keyed by `enrollmentId`. The
- * marker still counts as a join key use, and stops the ledger from recreating the AGENT record.
+ * A tombstone for an agent that an operator has deleted, keyed by enrollment ID. It still counts as
+ * a use of the join key, and stops the ledger from recreating the AGENT record.
  */
 export const CLEARED = defineRecordKind({
   name: 'cleared-agent',
@@ -94,7 +94,7 @@ export function findJoinKey(records: RecordStore, hash: string): JoinKey | undef
 }
 
 /**
- * Returns the key's re-enrollment policy. It is `never` for keys from 0.3.0, which have none, and
+ * Returns the join key's re-enrollment policy. Defaults to `never` for keys created by 0.3.0 and
  * for unknown values from a newer release.
  */
 export function getReenrollPolicy({ reenroll }: JoinKey): (typeof REENROLL_POLICIES)[number] {

@@ -4,10 +4,12 @@ import type { EnrolledAgent } from './agent-index.ts'
 import { validateAgentAttributes } from './agent-attributes.ts'
 
 /**
- * The agent's own copy of its enrollment details. The agent receives it with each token and sends
- * it back with each token request, so that a cluster which has lost the agent's record can show an
- * operator what the agent is asking for. A receipt is unsigned and must not be trusted: any signing
- * key would have been lost along with the records.
+ * The agent's copy of its enrollment details. The agent receives the receipt with each token and
+ * sends it back with each token request. If the cluster has lost the agent's record, the receipt
+ * shows an operator what the agent is requesting.
+ *
+ * A receipt must not be trusted. It is unsigned, because any signing key would have been lost along
+ * with the records.
  */
 export interface Receipt {
   readonly tenant_id: string
@@ -17,7 +19,9 @@ export interface Receipt {
   readonly labels: Readonly<Record<string, string>>
 }
 
-/** A larger receipt would not fit in a response together with the token. */
+/**
+ * The maximum size of a receipt. A larger one would not fit in a response together with the token.
+ */
 const BYTES_MAX = 6_144
 
 /**
@@ -39,8 +43,8 @@ const parseShape = shapeValidator({
 })
 
 /**
- * Validates a receipt and drops unknown properties. Returns undefined if no node could have issued
- * it.
+ * Validates an enrollment receipt and drops unknown properties. Returns undefined if the receipt is
+ * invalid.
  */
 export function parseReceipt(value: unknown): Receipt | undefined {
   const parsed = parseShape(value)

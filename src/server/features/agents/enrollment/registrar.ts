@@ -9,9 +9,9 @@ import { EnrollmentLedger } from './enrollment-ledger.ts'
 import type { EnrolledAgent, AgentIndex } from './agent-index.ts'
 
 /**
- * An enrollment RPC first goes to the local node's primary process, which forwards it to the
- * registrar with `hops: 1`. It is never forwarded twice, so it cannot loop between nodes that
- * disagree about which one is the registrar.
+ * Prevents forwarding loops between nodes that disagree about which node is the registrar. An
+ * enrollment RPC first goes to the local primary process, which forwards it to the registrar with
+ * `hops: 1`. It is never forwarded twice.
  */
 interface HopCount {
   readonly hops?: number | undefined
@@ -19,7 +19,7 @@ interface HopCount {
 
 /**
  * Returned when the registrar's clock is too skewed to check join key expiry. The forwarding node
- * may still be able to decide.
+ * then tries to process the enrollment itself.
  */
 interface ClockSkewRefusal extends Refusal {
   readonly hasWrongClock: true
@@ -63,8 +63,8 @@ const TOKEN_ISSUED = defineCall<null, null>({
 
 export const ENROLL_TIMEOUT_MS = 20_000
 /**
- * The maximum number of queued requests. Each may occupy an RPC slot, so this is half of a node's
- * RPC concurrency limit: the writes that these requests wait for need RPC slots too.
+ * The maximum number of queued enrollment requests. Set to half of a node's RPC concurrency limit,
+ * because each queued request may occupy an RPC slot and the record writes need slots too.
  */
 const QUEUE_MAX = 128
 
@@ -91,12 +91,13 @@ interface QueuedRequest {
 }
 
 /**
- * Queues all of the cluster's enrollments on one node, the oldest, and passes them to the ledger in
- * batches. Every primary process has a Registrar, but those on other nodes only forward.
+ * Queues all of the cluster's enrollments on the oldest node (the registrar), and passes them to
+ * the ledger in batches. Every primary process has a Registrar object, but on other nodes it only
+ * forwards requests.
  *
- * Using a single node merely avoids contention on the ledger; correctness comes from the ledger
- * itself. Whenever no decision is possible, the agent gets a 503 with Retry-After and retries. If
- * the registrar's clock is skewed, each node decides the requests that it receives.
+ * Using a single node only avoids contention; the ledger guarantees correctness. If a request
+ * cannot be processed, the agent gets a 503 with Retry-After and retries. If the registrar's clock
+ * is skewed, each node processes the requests that it receives.
  */
 export class Registrar {
   readonly handlers: readonly CallHandler[]
@@ -142,8 +143,8 @@ export class Registrar {
   }
 
   /**
-   * Drains the queue. A request stays queued until it has an outcome, so the queue is empty only
-   * while this loop is not running, and `enroll` never starts a second loop.
+   * Processes the queued enrollment requests. A request stays in the queue until it has a result,
+   * so a non-empty queue means that this loop is running and must not be started again.
    */
   private async processQueue(): Promise<void> {
     const { queue, agentIndex } = this
@@ -160,13 +161,14 @@ export class Registrar {
   private async decide(requests: readonly EnrollmentRequest[]) {
     const { config, records } = this.node
     if (!hasDurableStorage(config)) return requests.map(() => unavailable(NEEDS_STORAGE))
-    // A clock that runs ahead would treat a valid join key as expired, and the agent would give up.
+    // Do not enroll with a skewed clock. A clock that runs ahead would treat a valid join key as
+    // expired, and the agent would give up.
     if ((await records.getClusterTime()).status === 'far-off') return requests.map(() => CLOCK_SKEW)
     return this.ledger.enroll(requests).catch((error: unknown) => {
       const lacksQuorum = error instanceof RecordError && error.code === 'minority'
       if (lacksQuorum) return requests.map(() => NO_QUORUM)
       const logFields = { agents: requests.length, reason: describeError(error) }
-      this.node.logger.child('enrollment').warn('enrollments not decided; agents retry', logFields)
+      this.node.logger.child('enrollment').warn('failed to process enrollments; agents will retry', logFields)
       return requests.map(() => unavailable('the nodes cannot store an enrollment now'))
     })
   }

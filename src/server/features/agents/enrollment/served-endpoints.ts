@@ -9,17 +9,23 @@ import { formatClaim, type EnrolledAgent, type AgentIndex } from './agent-index.
 const SETTLE_MS = 2_000
 const TRACKED_KEYS_MAX = 10_000
 
-/** A requested pattern under which another identity is already listening. */
+/**
+ * A conflict between a requested endpoint pattern and an endpoint that another identity is already
+ * serving.
+ */
 export interface EndpointConflict {
   readonly pattern: string
-  /** Whether the conflict has persisted, so that it is not just a recently closed tunnel. */
+  /**
+   * Whether the conflict has lasted long enough to rule out stale gossip about a recently closed
+   * tunnel.
+   */
   readonly isSettled: boolean
 }
 
 /**
- * Tracks the endpoints that have an upstream anywhere in the cluster. An agent has no tunnel before
- * it is enrolled, so if a pattern it requests matches one of these endpoints, another identity must
- * be serving it.
+ * Tracks the endpoints that have an upstream anywhere in the cluster, to detect enrollment
+ * conflicts. An agent has no tunnel before it is enrolled, so any served endpoint that matches its
+ * patterns must belong to another identity.
  */
 export class ServedEndpoints {
   private readonly agentIndex: AgentIndex
@@ -36,8 +42,8 @@ export class ServedEndpoints {
   }
 
   /**
-   * Finds a requested pattern that another identity serves. Other replicas of a shared endpoint are
-   * ignored.
+   * Finds a requested endpoint pattern that another identity is already serving. Other replicas of
+   * a shared endpoint are not conflicts.
    */
   findConflict(enrolling: EnrolledAgent, nowMs: number): EndpointConflict | undefined {
     const { agentIndex, claims, firstConflictMs } = this

@@ -28,7 +28,7 @@ async function scene() {
   return { held, keys, roster: agentIndex, agent, tokenAt, verify }
 }
 
-test('SigningKeys: a key is replicated before it signs, and is kept until its tokens have expired', async () => {
+test('SigningKeys: a key is replicated before it is used for signing, and is kept until its tokens have expired', async () => {
   const { held, keys, tokenAt, verify } = await scene()
   const used = new Set([keys.getSigner(START_MS).id])
   const tokens = []
@@ -43,7 +43,7 @@ test('SigningKeys: a key is replicated before it signs, and is kept until its to
   expect([used.size, held.size]).toEqual([4, 1])
 })
 
-test('SigningKeys: a future-dated key from a skewed clock neither signs nor blocks rotation', async () => {
+test('SigningKeys: a future-dated key from a skewed clock is not used for signing and does not block rotation', async () => {
   const { keys } = await scene()
   const first = keys.getSigner(START_MS).id
   await keys.rotate(START_MS + 17_000 * HOUR_MS, HOUR_MS)
@@ -52,7 +52,7 @@ test('SigningKeys: a future-dated key from a skewed clock neither signs nor bloc
   expect(keys.getSigner(START_MS + 26 * HOUR_MS).id).not.toBe(first)
 })
 
-test('SigningKeys: the last key keeps signing while no new key can be written', async () => {
+test('SigningKeys: the latest key stays in use for signing while a new key cannot be stored', async () => {
   const { tokenAt, verify } = await scene()
   const laterMs = START_MS + 10_000 * HOUR_MS
   expect(verify(tokenAt(laterMs), laterMs)).toMatchObject({ listen: ['pump-1'], connect: [] })
@@ -78,7 +78,7 @@ test("an agent token is a JWT whose validity depends on its signature, its expir
   expect(verify(token)).toHaveProperty('refused')
 })
 
-test('a challenge is valid for two minutes, and only with the keys that signed it', async () => {
+test('an agent authentication challenge is valid for two minutes, and only with the keys that signed it', async () => {
   const [{ keys }, other] = [await scene(), await scene()]
   const challenge = createChallenge(keys.getSigner(START_MS), START_MS)
   expect(isFreshChallenge(challenge, keys, START_MS + 2 * MINUTE_MS)).toBe(true)

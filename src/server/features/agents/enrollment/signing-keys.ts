@@ -5,8 +5,8 @@ import { defineRecordKind } from '../../../records/record-kind.ts'
 import type { RecordStore } from '../../../records/record-store.ts'
 
 /**
- * An HMAC key shared by all nodes, keyed by a random ID. The record never expires, so a cluster
- * still has a key for its agents however long it was stopped.
+ * An HMAC key shared by all nodes, keyed by a random ID. The record has no TTL, so the key is still
+ * available after any length of cluster downtime.
  */
 export const SIGNING_KEY = defineRecordKind({
   name: 'agent-signing-key',
@@ -16,8 +16,8 @@ export const SIGNING_KEY = defineRecordKind({
 })
 
 /**
- * The delay before a new key is used for signing, so that it reaches all nodes before its tokens
- * do.
+ * The delay before a new key is used for signing. This lets the key replicate to all nodes before
+ * they have to verify its tokens.
  */
 const PROPAGATION_MS = 600_000
 
@@ -62,18 +62,20 @@ export class SigningKeys {
   }
 
   /**
-   * Creates a key if there is none or the newest is a day old, and deletes the keys whose tokens
-   * have all expired. Rejects if `RecordStore.put` does.
+   * Creates a new key if there is no key or the newest is a day old. Deletes keys whose tokens have
+   * all expired. Rejects if a write fails.
    */
   async rotate(nowMs: number, tokenLifetimeMs: number): Promise<void> {
-    // Ignore keys dated far in the future by a skewed clock, which would block rotation until then.
+    // Ignore keys that a skewed clock dated far in the future, since they would block rotation
+    // until that date.
     const keys = this.listOldestFirst().filter(({ value }) => value.createdAtMs < nowMs + DAY_MS)
     if ((keys.at(-1)?.value.createdAtMs ?? Number.NEGATIVE_INFINITY) + DAY_MS <= nowMs) {
       const value = { secret: randomBytes(32).toString('base64url'), createdAtMs: nowMs }
       await this.records.put(SIGNING_KEY, randomBytes(8).toString('hex'), value)
     }
-    // A key created before this cutoff took over signing more than a token lifetime ago, with a
-    // margin of PROPAGATION_MS. Any older key therefore has no valid tokens left.
+    // Keep the newest key created before this cutoff, and delete the older ones. That key has been
+    // signing for more than a token lifetime (plus a margin), so all tokens from older keys have
+    // expired.
     const cutoffMs = nowMs - 2 * PROPAGATION_MS - tokenLifetimeMs
     const outdated = keys.filter(({ value }) => value.createdAtMs <= cutoffMs).slice(0, -1)
     for (const { key } of outdated) await this.records.delete(SIGNING_KEY, key)

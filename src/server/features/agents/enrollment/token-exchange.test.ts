@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { FailureLimiter } from './token-exchange.ts'
 
-test('FailureLimiter: ten failures block only that address, and only for the rest of the second', () => {
+test('FailureLimiter: ten failures block only the offending IP, and only for the rest of the one-second window', () => {
   const limit = new FailureLimiter()
   for (let i = 0; i < 9; i++) limit.add('a', 0)
   expect(limit.isExceeded('a', 0)).toBe(false)

@@ -36,7 +36,7 @@ const REMOVED = forbidden(AGENT_REMOVED_MESSAGE)
 
 const RESULTS = ['issued', 'pending', 'refused', 'limited', 'unavailable'] as const
 
-/** A refusal is logged at most once per interval for each address and reason. */
+/** A rejected request is logged at most once per interval for each client IP and reason. */
 const LOG_INTERVAL_MS = 60_000
 
 /**
@@ -71,7 +71,7 @@ export class TokenExchange {
     for (const result of RESULTS) this.requestCounter.with(result)
   }
 
-  /** Never rejects. */
+  /** Handles a request to the enrollment route. Never rejects. */
   async respond(request: LocalRequest, address: string): Promise<LocalReply> {
     const outcome =
       request.method === 'POST' ? await this.post(request, address) : this.get(request)
@@ -117,7 +117,7 @@ export class TokenExchange {
     const claims = { platform: request.platform, receipt: parseReceipt(request.receipt) }
     const enrollmentRequest = { name, publicKey, joinKeyHash: hash, address, ...claims }
     return calls.call(nodeId, ENROLL, enrollmentRequest).catch((error: unknown) => {
-      logger.child('enrollment').debug('registrar not reached', { reason: describeError(error) })
+      logger.child('enrollment').debug('the registrar is unreachable', { reason: describeError(error) })
       return temporaryRefusal(503, 'the node that decides enrollments is out of reach')
     })
   }
@@ -131,7 +131,7 @@ export class TokenExchange {
     return { token, expires_in: Math.floor(lifetimeMs / 1_000), receipt: buildReceipt(enrolled) }
   }
 
-  /** Records a refusal in the metric and the failure rate limiter, and logs it. */
+  /** Counts a rejected request in the metric and the per-IP rate limiter, and logs it. */
   private countRefusal(refusal: Refusal, address: string): void {
     const { status, error: reason } = refusal
     const result = toResultLabel(refusal)
@@ -171,13 +171,13 @@ const parseShape = shapeValidator({
   receipt: 'object?',
 })
 
-/** The body of a POST request. */
+/** The body of a POST request for an agent token. */
 type TokenRequest = NonNullable<ReturnType<typeof parseShape>>
 
 /**
- * 32 bytes in canonical base64url: the two unused bits of the last character must be 0 (RFC 4648
- * §3.5). Keys are compared as strings, so a removed key could otherwise re-enroll under a different
- * encoding.
+ * Matches a 32-byte public key in canonical base64url, where the two unused bits of the last
+ * character are 0 (RFC 4648 §3.5). Keys are compared as strings, so accepting other encodings would
+ * let a revoked key re-enroll.
  */
 const PUBLIC_KEY = /^[\w-]{42}[AEIMQUYcgkosw048]$/
 const IDENTIFIER = /^[\w-]{0,64}$/
@@ -203,15 +203,17 @@ function hasValidSignature(request: TokenRequest): boolean {
 }
 
 /**
- * The maximum difference between a challenge's timestamp and the current time. Challenges are
- * stateless, so a signed request can be replayed for this long. Clock skew between nodes must stay
- * below it.
+ * How long a challenge is valid. Challenges are stateless, so a signed request can be replayed for
+ * this long. Clock skew between nodes must stay below this value.
  */
 const CHALLENGE_TTL_MS = 120_000
 
 const CHALLENGE = /^(\w{1,32})\.(\d{1,15})\.([\w-]{43})$/
 
-/** Returns `<key id>.<time>.<signature>`, which any node can verify without stored state. */
+/**
+ * Creates a stateless challenge of the form `<key id>.<time>.<signature>`, which any node can
+ * verify.
+ */
 export function createChallenge({ id, sign }: Signer, nowMs: number): string {
   return `${id}.${nowMs}.${sign(toSigningInput(String(nowMs)))}`
 }

@@ -17,20 +17,20 @@ import {
 } from './admission.ts'
 import { joinKeyId } from './join-key.ts'
 
-/** An entry expires this long after it was written, unless its agent keeps retrying. */
+/** The TTL of an approval request. The agent's retries renew it. */
 const ENTRY_TTL_MS = 900_000
 /**
- * For this long after an entry is written, its agent is told to keep waiting without a new
- * decision.
+ * How long the "awaiting approval" response is cached before an agent's request is processed again.
  */
 const DECISION_CACHE_MS = 300_000
-/** The maximum number of entries per IP address or IPv6 /64. */
+/** The maximum number of pending approval requests per IPv4 address or IPv6 /64. */
 const PER_ADDRESS_MAX = 100
 
 const LIST_FULL = temporaryRefusal(429, 'too many agents wait for approval', 10)
 
 /**
- * Manages the CANDIDATE records: re-imaged and forgotten agents that await an operator's approval.
+ * Manages the agents that await an operator's approval (CANDIDATE records): re-imaged devices, and
+ * agents whose record the cluster has lost.
  */
 export class WaitingList {
   private readonly node: Pick<NodeServices, 'records' | 'events' | 'logger'>
@@ -40,8 +40,8 @@ export class WaitingList {
   }
 
   /**
-   * Returns the "pending" refusal if this request was recently added to the list, or else
-   * undefined.
+   * Returns the "awaiting approval" response if the same request was recently added to the waiting
+   * list, or else undefined.
    */
   getPendingRefusal(
     request: EnrollmentRequest,
@@ -60,9 +60,9 @@ export class WaitingList {
   }
 
   /**
-   * Adds a candidate or renews its entry, and returns the refusal to send. The first key pair to
-   * request a name keeps its entry, so that an operator approves the same key pair that was
-   * displayed.
+   * Adds or renews an approval request, and returns the response for the agent. The first key pair
+   * to request a name keeps its entry, so the key pair cannot change between being displayed and
+   * being approved.
    */
   async add(request: EnrollmentRequest, admission: Admission, nowMs: number): Promise<Refusal> {
     const { records } = this.node
