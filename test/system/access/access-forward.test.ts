@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { copyFileSync } from 'node:fs'
 import type { IncomingHttpHeaders, RequestListener } from 'node:http'
 import { createServer } from 'node:https'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { loadConfig } from '../../../src/config/read/load-config.ts'
 import { serverConfig } from '../../../src/server/settings.ts'
 import { readCertificate, TestAuthority } from '../../support/certificates.ts'
@@ -130,6 +130,11 @@ test("behind a trusted proxy, one client's slow forward auth requests do not blo
     {},
     { trusted_proxies: ['127.0.0.1'] },
   )
+  // On a busy machine the first held request would time out, and free its slot for the last one.
+  const timeout = vi
+    .spyOn(AbortSignal, 'timeout')
+    .mockImplementation(() => new AbortController().signal)
+  onTestFinished(() => timeout.mockRestore())
   const status = async (client, cookie) =>
     (await send(proxy, { headers: { 'x-forwarded-for': client, cookie } })).status
   const slow = Array.from({ length: 257 }, async (_, i) => status(`2001:db8::${i + 1}`, 'slow'))
