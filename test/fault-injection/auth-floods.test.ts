@@ -2,7 +2,8 @@ import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { Strikes } from '../../src/net/limits/bans.ts'
 import { knowsEndpoint, metricOf, startCluster } from '../support/cluster.ts'
 import type { ClusterMember } from '../support/cluster.ts'
 import { HttpService } from '../support/http-service.ts'
@@ -128,6 +129,16 @@ class Flood {
   }
 }
 
+/** Stops the clock of the per-second ban threshold, which a busy machine is too slow to reach. */
+function countStrikesInOneWindow(): void {
+  // oxlint-disable-next-line typescript/unbound-method -- it is called with its receiver below
+  const { note } = Strikes.prototype
+  const spy = vi.spyOn(Strikes.prototype, 'note').mockImplementation(function (address) {
+    return note.call(this, address, 0)
+  })
+  onTestFinished(() => spy.mockRestore())
+}
+
 const FULL = ['401', '503', 'retry-after: 1']
 
 test.each([
@@ -174,6 +185,7 @@ test.each(['proxy', 'upstream', 'admin'] as const)(
     const path = port === 'upstream' ? '/piko/v1/upstream/e' : '/status/cluster/nodes'
     const limit = async (name: string) =>
       metricOf(node, `piko_limits_exceeded_total{limit="${name}"}`)
+    countStrikesInOneWindow()
     const flood = await Flood.begin(node.addresses[port], path, { connections: 30 })
     await expect.poll(async () => limit('bad_tokens')).toBeGreaterThan(0)
     // Those that were cut off come again, and are held.
