@@ -3,7 +3,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { Server } from 'socket.io'
 import { io, type Socket } from 'socket.io-client'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import type { HostPort } from '../../src/std/host-port.ts'
 import { type ClusterMember, startBalancer, startCluster } from '../support/cluster.ts'
 import { ENDPOINT, startAgent } from '../support/piko.ts'
@@ -22,6 +22,10 @@ const FLAGS = stopsInOrder('1m')
 const MESSAGES = repetitions(10)
 /** A message without a response for so long is lost; far more than a busy machine needs. */
 const LOST_MS = 60_000
+
+// Each message has its own deadline. All of them together can exceed the default test timeout on a
+// busy machine, because every request opens new connections through the balancer and the nodes.
+vi.setConfig({ testTimeout: MESSAGES * LOST_MS })
 
 /** Starts a service that counts the messages of each session, and its agent. */
 async function startReplica(upstream: HostPort): Promise<void> {
@@ -83,4 +87,6 @@ test('socket.io over long polling loses no message while a node is replaced', as
       while (client.sent < MESSAGES) await sendMessage(client)
     }),
   )
+  // Otherwise the first node to shut down waits 25 s for the idle polls.
+  for (const { socket } of clients) socket.disconnect()
 })
