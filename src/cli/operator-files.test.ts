@@ -25,6 +25,9 @@ function file(name: string, content: string | Buffer): string {
 const LONG = 'hunter2-and-twenty-five-bytes-more'
 const ENV = { SET: LONG, EMPTY: '', CR: '\r', LINE: `${LONG}\n`, BOM: `\ufeff${LONG}` }
 
+/** Only on Linux does a specific address conflict with the wildcard address on the same port. */
+const CONFLICTING_HOST = process.platform === 'linux' ? '127.0.0.1' : ''
+
 async function piko(...argv: readonly string[]) {
   const output = { code: 0, stdout: '', stderr: '' }
   output.code = await run(argv, {
@@ -231,7 +234,7 @@ test.each([
   ['```yaml\nworkers: 1\n```\n', 'Markdown code fences (```); delete those lines'],
   ['cluster: { join: ["http://a:8003"] }', 'join addresses must not be URLs'],
   ['cluster: { join: ["a:8003 b:8003"] }', 'an invalid address'],
-  ['admin: { bind_addr: "127.0.0.1:8000" }', 'proxy and admin cannot both listen on port 8000'],
+  [`admin: { bind_addr: "${CONFLICTING_HOST}:8000" }`, 'proxy and admin cannot both listen on port 8000'],
   [listener().replace(': a', ': a${CR}'), 'endpoint id has control characters'],
   [listener().replace(': a', `: ${'e'.repeat(256)}`), 'longer than 255 bytes'],
   [connect('tenant_id: acme').replace(': a', `: ${'e'.repeat(251)}`), 'longer than 250 bytes'],

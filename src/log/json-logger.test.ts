@@ -3,6 +3,7 @@ import { PassThrough } from 'node:stream'
 import fc from 'fast-check'
 import { pino } from 'pino'
 import { expect, test } from 'vitest'
+import { skipWithout } from '../../test/support/skip-without.ts'
 import { SecretText } from '../config/schema/secret-text.ts'
 import { CodedError } from '../std/errors.ts'
 import { FdWriter } from './fd-writer.ts'
@@ -99,6 +100,7 @@ test('a destination that throws or fails does not crash the program', async () =
 })
 
 test('a full disk drops log lines without crashing the process', async () => {
+skipWithout('/dev/full')
   const fd = openSync('/dev/full', 'w')
   const writer = new FdWriter(fd)
   const log = openLog({ level: 'info', format: 'json', subsystems: [] }, writer)

@@ -1,6 +1,7 @@
-import { spawn } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { EventEmitter, once } from 'node:events'
+import { existsSync, readFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { onTestFinished } from 'vitest'
 
@@ -58,6 +59,14 @@ export class RunningProgram {
   async stop(signal: NodeJS.Signals): Promise<ProgramEnd> {
     this.child.kill(signal)
     return this.ended
+  }
+
+  /** Returns the command line that other users see in the process list. */
+  commandLine(): string {
+    const pid = String(this.child.pid)
+    // macOS has no /proc, and minimal Linux images have no ps.
+    if (existsSync('/proc/self/cmdline')) return readFileSync(`/proc/${pid}/cmdline`, 'latin1')
+    return execFileSync('ps', ['-ww', '-o', 'command=', '-p', pid], { encoding: 'latin1' })
   }
 
   private async lineFrom(from: number, pattern: RegExp): Promise<RegExpExecArray> {

@@ -55,7 +55,7 @@ async function tell(socket: Socket, { number, heard }: OpenPort, text: string): 
 
 /** Floods the port until its shared socket closes, which the sender sees as an error. */
 async function flood(number: number): Promise<void> {
-  const socket = await openSocket('127.0.0.2')
+  const socket = await openSocket('127.0.0.1')
   const errors: Error[] = []
   socket.on('error', (error) => errors.push(error))
   socket.connect(number, '127.0.0.1')
@@ -92,7 +92,7 @@ test('DatagramSocket: accepts datagrams from unknown senders again after a flood
   const node = await openSocket('127.0.0.1')
   const port = await openPort([addressOf(node)])
   await flood(port.number)
-  await tell(await openSocket('127.0.0.3'), port, 'new here')
+  await tell(await openSocket('127.0.0.1'), port, 'new here')
   await flood(port.number)
   await tell(node, port, 'still here')
   expect(port.heard).toContain('still here')

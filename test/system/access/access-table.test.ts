@@ -14,6 +14,7 @@ import { send } from '../../support/http-client.ts'
 import { HttpService } from '../../support/http-service.ts'
 import { askHttp2, connectHttp2 } from '../../support/http2-client.ts'
 import { settingsFile, startAgentOf } from '../../support/piko.ts'
+import { skipWithout } from '../../support/skip-without.ts'
 
 /** Each kind of rule, over each protocol and way through a cluster, behind 0 to 2 proxies. */
 
@@ -173,6 +174,7 @@ async function viaPorts(admin: HostPort, endpointIds: readonly string[]): Promis
 test.each(Object.keys(WAYS))(
   '%s: for every protocol and proxy chain, only requests that a rule allows reach the service',
   async (way) => {
+skipWithout('loopback range')
     const table = await accessTable()
     const { proxy, upstream, admin } = await WAYS[way]!(table.yaml)
     const rows = await table.rows(proxy)

@@ -12,6 +12,7 @@ import { startHaproxy, startNginx, whyNot } from '../../support/other-proxies.ts
 import { ENDPOINT, reload, settingsFile, startAgent, startServer } from '../../support/piko.ts'
 import { startTcpAgent, WORKERS } from '../../support/piko.ts'
 import { RawService } from '../../support/raw-service.ts'
+import { skipWithout } from '../../support/skip-without.ts'
 import { makeSigningKey, signToken } from '../../support/token-keys.ts'
 
 /** Clients and agents behind trusted proxies. Where no real one runs, the test is the proxy. */
@@ -45,6 +46,7 @@ async function addressOf(node, at, headers) {
 }
 
 test('behind HAProxy and nginx, access rules and logs use the real client IP', async ({ skip }) => {
+skipWithout('loopback range')
   const obstacle = whyNot('haproxy') ?? whyNot('nginx')
   if (obstacle !== undefined) skip(obstacle)
   const trust = { trusted_proxies: ['127.0.0.8', '127.0.0.9'], trusted_hops: 2 }

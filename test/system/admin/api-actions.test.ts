@@ -12,6 +12,7 @@ import {
 import { send } from '../../support/http-client.ts'
 import { HttpService } from '../../support/http-service.ts'
 import { startAgent } from '../../support/piko.ts'
+import { skipWithout } from '../../support/skip-without.ts'
 import { makeSigningKey, signToken } from '../../support/token-keys.ts'
 
 /** What operators do by the API, from another node and under load. */
@@ -115,6 +116,7 @@ test('disconnecting a tunnel makes the agent open a new one, without failing a r
 })
 
 test('a ban can be listed and lifted through another node', async () => {
+skipWithout('loopback range')
   const flags = [...FLAGS, '--proxy.limits.exempt=192.0.2.1']
   const [n1, n2] = (await startCluster(2, { flags })) as [ClusterMember, ClusterMember]
   const api = new ApiClient(n1)

@@ -21,7 +21,7 @@ test('the OpenAPI document is valid', async () => {
 test('every API operation responds as the OpenAPI document specifies, across a two-node cluster', async () => {
   const nodes = (await startCluster(2, {
     flags: ['--cluster.secret=a-secret-of-at-least-thirty-two-bytes'],
-    yaml: 'proxy: {tcp_port_range: 20000-20999}',
+    yaml: 'proxy: {tcp_port_range: 21000-21999}',
   })) as [ClusterMember, ClusterMember]
   const url = `http://127.0.0.1:${nodes[1].addresses.upstream.port}`
   await startListener(url, { name: 'vm1', labels: { region: 'eu' }, tunnels: 1 })

@@ -176,16 +176,20 @@ async function nodesOf(...dirs: string[]) {
 }
 
 const TOOLS = 'grep head tr mktemp rm mv chmod sleep tar gzip env'.split(' ')
+/** Older versions of macOS have only shasum. */
+const SHA = pathOf('sha256sum') === '' ? 'shasum' : 'sha256sum'
 const LINUX = { id: 'echo 0', uname: '[ $1 = -s ] && echo Linux || echo x86_64' }
 
 /**
  * Pipes the script into a shell on a machine that has only `tools`, and the commands of `fakes`.
  * Root must not have Node here: it would install a real service.
  */
-async function run(script, { shell = 'sh', tools = 'curl sha256sum', fakes = {}, args = TRUST }) {
+async function run(script, { shell = 'sh', tools = `curl ${SHA}`, fakes = {}, args = TRUST }) {
   const [bin, cwd] = [folder(), folder()]
   for (const tool of [...TOOLS, ...tools.split(' ')]) {
-    fs.symlinkSync(pathOf(tool), join(bin, tool))
+    // Not a symlink: the shasum of macOS looks for its implementation next to $0.
+    const wrapper = `#!/bin/sh\nexec '${pathOf(tool)}' "$@"\n`
+    fs.writeFileSync(join(bin, tool), wrapper, { mode: 0o755 })
   }
   for (const [name, text] of Object.entries({ ...LINUX, ...fakes })) {
     fs.writeFileSync(join(bin, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 })
@@ -230,7 +234,7 @@ test.each([
   ['musl', { fakes: { ldd: 'echo musl libc >&2; exit 1' } }, 'no executable for linux-musl x64'],
   ['an unsupported platform', { fakes: { uname: 'echo sun' } }, 'no executable for sun'],
   ['no checksum tool', { tools: 'curl' }, 'install sha256sum'],
-  ['no download tool', { tools: 'sha256sum' }, 'install curl or wget'],
+  ['no download tool', { tools: SHA }, 'install curl or wget'],
 ])(
   'with %s, the install script fails without running anything or leaving files',
   async (_name, machine, text) => {
@@ -272,7 +276,7 @@ test("without root, the install script saves the node's own bundle, identical to
   ports.push(Number((await node.line(/"proxy-port":(\d+)/))[1]))
   fs.rmSync(program)
   const user = { id: 'echo 1000' }
-  const saved = await run(await script(), { tools: 'curl sha256sum node', fakes: user })
+  const saved = await run(await script(), { tools: `curl ${SHA} node`, fakes: user })
   expect(saved).toMatchObject({ code: 0, stdout: '', left: ['piko.cjs'] })
   expect(sha256(fs.readFileSync(join(saved.cwd, 'piko.cjs')))).toBe(sha256(fs.readFileSync(BUNDLE)))
   const pretend =

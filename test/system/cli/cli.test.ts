@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -60,7 +60,7 @@ test('a token passed on the command line is masked in the process list', async (
   const server = ['--connect.url', 'http://127.0.0.1:1']
   const agent = piko('agent', 'http', 'e', '1', '--connect.token', 'hunter2', ...server)
   await agent.line(/"msg":"disconnected"/)
-  const shown = readFileSync(`/proc/${agent.child.pid}/cmdline`, 'latin1')
+  const shown = agent.commandLine()
   expect(shown).toContain('piko agent http e 1 --connect.token ***')
   expect(shown).not.toContain('hunter2')
 })

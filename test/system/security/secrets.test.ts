@@ -1,4 +1,4 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
@@ -73,7 +73,7 @@ test('no secret appears in logs, errors, status pages, metrics or the process li
   expect(answers.map((answer) => answer.slice(0, 3))).toEqual(
     ['200', '401'].concat(Array(4).fill('200')),
   )
-  const title = readFileSync(`/proc/${agent.child.pid}/cmdline`, 'latin1')
+  const title = agent.commandLine()
   writeFileSync(file, serverYaml(key.verifier, `, secrt: ${CLUSTER_SECRET}`))
   await server.line(/configuration not reloaded/)
 

@@ -8,6 +8,7 @@ import { NtlmService, ntlmMessage } from '../../support/ntlm-service.ts'
 import { dialPort, ENDPOINT, pikoWithRawService } from '../../support/piko.ts'
 import { startAgent, startServer } from '../../support/piko.ts'
 import type { RunningServer } from '../../support/piko.ts'
+import { skipWithout } from '../../support/skip-without.ts'
 import { tcpPiko } from '../../support/tcp.ts'
 
 /** The promises of SECURITY.md's threat model that no other file tests. */
@@ -101,6 +102,7 @@ test('A client that sends its headers slowly, sends nothing or sends endless hea
 })
 
 test("Invalid tokens do not lock out valid clients, and a flood of them bans the sender's IP", async () => {
+skipWithout('loopback range')
   const node = await startServer([...AUTH('proxy'), '--proxy.limits.exempt=192.0.2.1'])
   const stranger = connect({
     host: '127.0.0.1',

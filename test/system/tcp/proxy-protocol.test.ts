@@ -14,6 +14,7 @@ import { HttpService } from '../../support/http-service.ts'
 import { startHaproxy, startNginx, whyNot } from '../../support/other-proxies.ts'
 import { dialPort, ENDPOINT, startAgent, startServer, startTcpAgent } from '../../support/piko.ts'
 import type { RunningServer } from '../../support/piko.ts'
+import { skipWithout } from '../../support/skip-without.ts'
 import { PLACEMENTS, startForward, tcpPiko } from '../../support/tcp.ts'
 import { Wire } from '../../support/wire.ts'
 
@@ -51,6 +52,7 @@ async function ask({ proxy }: RunningServer['addresses'], first: Uint8Array): Pr
 test.for(['send-proxy', 'send-proxy-v2', 'send-proxy-v2-ssl'])(
   "services see the client IP from HAProxy's %s, with and without TLS",
   async (option, { skip }) => {
+    skipWithout('loopback range')
     const obstacle = whyNot('haproxy')
     if (obstacle !== undefined) skip(obstacle)
     const { cert, key } = authority.issue()
@@ -168,6 +170,7 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
   test.for(['haproxy', 'nginx'] as const)(
     "%s behind an agent gets the client's address through the PROXY protocol",
     async (program, { skip }) => {
+      skipWithout('loopback range')
       const obstacle = whyNot(program)
       if (obstacle !== undefined) skip(obstacle)
       const nodes = await startCluster(placement === 'one node' ? 1 : 2, {

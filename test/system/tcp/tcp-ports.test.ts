@@ -20,6 +20,7 @@ import {
 import { RawService } from '../../support/raw-service.ts'
 import { atNode, runPiko } from '../../support/run-piko.ts'
 import { BUNDLE, RunningProgram } from '../../support/running-program.ts'
+import { HAS_LOOPBACK_RANGE, skipWithout } from '../../support/skip-without.ts'
 import { stateFolder } from '../../support/state-folder.ts'
 import { signToken } from '../../support/token-keys.ts'
 import { Wire } from '../../support/wire.ts'
@@ -33,7 +34,9 @@ const ONE = { params: { id: ENDPOINT } }
 
 /** A range has fixed numbers, so each node gets a loopback address of its own. */
 function ownHost() {
-  const host = `127.${randomInt(1, 255)}.${randomInt(255)}.${randomInt(1, 255)}`
+  const random = `127.${randomInt(1, 255)}.${randomInt(255)}.${randomInt(1, 255)}`
+  // The tests of this file run one at a time, so those with a single node can share an address.
+  const host = HAS_LOOPBACK_RANGE ? random : '127.0.0.1'
   return { host, flags: ['--proxy.bind-addr', `${host}:0`, '--cluster.secret', KEY] }
 }
 
@@ -63,6 +66,7 @@ async function start(proxy = {}, more = [], { host, flags } = ownHost()) {
 }
 
 async function startPair(proxy = {}) {
+  skipWithout('loopback range')
   const [one, other, yaml] = [ownHost(), ownHost(), JSON.stringify(withRange(proxy))]
   const first = await startMember('n1', one.flags, yaml)
   const join = ['--cluster.join', `127.0.0.1:${first.addresses.gossip.port}`]
@@ -117,6 +121,7 @@ const WAYS = {
 }
 
 describe.each(Object.keys(WAYS))('TCP ports (%s)', (way) => {
+skipWithout('loopback range')
   test('a TCP port carries server-first data and half-closes for allowlisted IPs, until it is closed or expires', async () => {
     const { piko, service } = await WAYS[way](CLOSED)
     const port = await piko.open()
@@ -155,6 +160,7 @@ describe.each(Object.keys(WAYS))('TCP ports (%s)', (way) => {
   })
 
   test("a TCP port takes the client IP from a trusted proxy's PROXY header", async () => {
+skipWithout('loopback range')
     const trust = { trusted_proxies: ['127.0.0.9'], proxy_protocol: true }
     const limits = { exempt: [], max_connections_per_address: 1 }
     const { piko, service } = await WAYS[way]({ ...trust, limits })
@@ -211,6 +217,7 @@ test.each([
 )
 
 test("a TCP port's allowlist replaces a rule's token requirement, except for an HTTP listener", async () => {
+skipWithout('loopback range')
   const [tcp, web] = [await start(rule({ allow: ['token'] })), await start(CLOSED)]
   expect(await tcp.refusal({})).toMatch(/^409 .* needs networks or public/)
   await greeted(await serve(tcp), tcp.dial(await tcp.open()))
@@ -302,6 +309,7 @@ test("a TCP port counts against its tenant's quota, and is closed when the tenan
 })
 
 test('fixed TCP ports follow config reloads, and a port that is in use is a problem until it is free', async () => {
+skipWithout('loopback range')
   const own = ownHost()
   const squatter = createServer().listen(19_000, own.host)
   await once(squatter, 'listening')
@@ -347,6 +355,7 @@ test('TCP ports opened concurrently on two nodes get distinct numbers, and both 
 })
 
 test('TCP ports and the reuse cooldown of closed ones survive a restart, and backups include ports', async () => {
+skipWithout('loopback range')
   const [own, state] = [ownHost(), ['--state-dir', stateFolder()]]
   const proxy = { tcp_port_range: '20000-20001', public_url: 'https://*.piko.test' }
   const before = await start(proxy, state, own)

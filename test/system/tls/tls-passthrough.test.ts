@@ -98,6 +98,11 @@ describe.each(PLACEMENTS)('with client and upstream on %s', (placement) => {
     skip,
   }) => {
     if (spawnSync('openssl', ['version']).status !== 0) skip('openssl is not installed')
+    const { stdout, stderr } = spawnSync('openssl', ['s_client', '-help'], { encoding: 'utf8' })
+    skip(
+      !(stdout + stderr).includes('-verify_hostname'),
+      'openssl lacks -verify_hostname (LibreSSL)',
+    )
     const { edge } = await startNodes(await httpsService(), placement)
     const request = `GET /hello HTTP/1.1\r\nHost: ${HOST}\r\nConnection: close\r\n\r\n`
     const output = await openssl(edge.addresses.proxy, request)

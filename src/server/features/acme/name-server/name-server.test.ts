@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { dnsQuery, framed, delegated } from '../../../../../test/support/dns-queries.ts'
+import { skipWithout } from '../../../../../test/support/skip-without.ts'
 import { CONNECTIONS_MAX, NameServer } from './name-server.ts'
 
 const LOOPBACK = { host: '127.0.0.1', port: 0 }
@@ -33,6 +34,7 @@ async function answered(socket) {
 }
 
 test('NameServer: at the connection limit, evicts the oldest connection of the client with the most connections', async () => {
+skipWithout('loopback range')
   const { dial, exceeded } = await start()
   const [quiet, oldest] = [await dial('127.0.0.2'), await dial()]
   await Promise.all(Array.from({ length: CONNECTIONS_MAX - 2 }, async () => dial()))
