@@ -2,10 +2,10 @@ import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
-import { expect, onTestFinished, test, vi } from 'vitest'
-import { Strikes } from '../../src/net/limits/bans.ts'
+import { expect, onTestFinished, test } from 'vitest'
 import { knowsEndpoint, metricOf, startCluster } from '../support/cluster.ts'
 import type { ClusterMember } from '../support/cluster.ts'
+import { countStrikesInOneWindow } from '../support/count-strikes-in-one-window.ts'
 import { HttpService } from '../support/http-service.ts'
 import { KeyServer } from '../support/key-server.ts'
 import { knock } from '../support/knock.ts'
@@ -127,16 +127,6 @@ class Flood {
     for (const [field] of text.matchAll(/Retry-After: \d+/gi)) this.answers.add(field.toLowerCase())
     this.wake()
   }
-}
-
-/** Stops the clock of the per-second ban threshold, which a busy machine is too slow to reach. */
-function countStrikesInOneWindow(): void {
-  // oxlint-disable-next-line typescript/unbound-method -- it is called with its receiver below
-  const { note } = Strikes.prototype
-  const spy = vi.spyOn(Strikes.prototype, 'note').mockImplementation(function (address) {
-    return note.call(this, address, 0)
-  })
-  onTestFinished(() => spy.mockRestore())
 }
 
 const FULL = ['401', '503', 'retry-after: 1']

@@ -4,6 +4,7 @@ import { expect, test } from 'vitest'
 import { encodeRaw, OP } from '../../conformance/raw-frame.ts'
 import { adminPage, startCluster, startMember } from '../../support/cluster.ts'
 import type { ClusterMember } from '../../support/cluster.ts'
+import { countStrikesInOneWindow } from '../../support/count-strikes-in-one-window.ts'
 import { NtlmService, ntlmMessage } from '../../support/ntlm-service.ts'
 import { dialPort, ENDPOINT, pikoWithRawService } from '../../support/piko.ts'
 import { startAgent, startServer } from '../../support/piko.ts'
@@ -104,6 +105,7 @@ test('A client that sends its headers slowly, sends nothing or sends endless hea
 test("Invalid tokens do not lock out valid clients, and a flood of them bans the sender's IP", async () => {
 skipWithout('loopback range')
   const node = await startServer([...AUTH('proxy'), '--proxy.limits.exempt=192.0.2.1'])
+  countStrikesInOneWindow()
   const stranger = connect({
     host: '127.0.0.1',
     port: node.addresses.proxy.port,
