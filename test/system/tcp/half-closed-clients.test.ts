@@ -281,7 +281,7 @@ test('a client can also half-close a TLS connection and still get its response',
   const serverFlags = [`--proxy.tls.cert=${server.cert}`, `--proxy.tls.key=${server.key}`]
   const { piko, service } = await pikoWithRawService({ serverFlags })
   const dialTls = async (): Promise<{ wire: Wire; below: Socket }> => {
-    const below = connectTcp({ port: piko.proxy.port, allowHalfOpen: true })
+    const below = connectTcp({ ...piko.proxy, allowHalfOpen: true })
     onTestFinished(() => void below.destroy())
     const options = { socket: below, allowHalfOpen: true, ca: readFileSync(authority.cert) }
     const socket = connect(options)
