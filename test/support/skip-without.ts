@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { createServer } from 'node:net'
-import { TestRunner } from 'vitest'
+import { assert, TestRunner } from 'vitest'
 
 /** Whether all of 127.0.0.0/8 is local, as on Linux. macOS configures only 127.0.0.1. */
 export const HAS_LOOPBACK_RANGE = await canBind('127.1.2.3')
@@ -17,7 +17,10 @@ const CAPABILITIES = {
 /** Skips the running test, with a reason, if the operating system lacks the capability. */
 export function skipWithout(capability: keyof typeof CAPABILITIES): void {
   const { isPresent, reason } = CAPABILITIES[capability]
-  TestRunner.getCurrentTest()?.context.skip(!isPresent, reason)
+  const test = TestRunner.getCurrentTest()
+  assert(test !== undefined, 'skipWithout must be called in a test')
+  const { skip } = test.context
+  skip(!isPresent, reason)
 }
 
 async function canBind(host: string): Promise<boolean> {
